@@ -126,6 +126,7 @@ nav:
       - integrations/django.md
       - integrations/apscheduler.md
       - integrations/huey.md
+      - integrations/workers.md
   - Operations:
       - operations/durability.md
       - operations/backup.md

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import hashlib
 import sys
 import threading
@@ -317,21 +316,6 @@ def test_a_run_that_the_executor_rejects_is_retried(start, fired, caplog):
     assert fired(start(1, executor=Failing())) == {}
 
 
-@pytest.mark.slow
-def test_a_full_database_is_drained(start, tmp_path):
-    url = f"velocity://{tmp_path}/full?storage_mode=memory-first&max_memory=4MB"
-    with database(url):
-        (scheduler := leading(start(url=url))).pause()
-        for size in (10_000, 10):
-            with pytest.raises(velocity.MemoryLimitError):
-                for _ in attempts():
-                    scheduler.add_job(record, args=(tmp_path, "a"), name="x" * size)
-        count = len(scheduler.get_jobs())
-        scheduler.resume()
-        eventually(lambda: events(tmp_path)["a"] == count)
-        scheduler.shutdown()
-
-
 def test_a_child_that_is_forked_during_a_round_can_add_jobs(start, add, fired, tmp_path):
     add(leader := start(), "a", function=hold)
     eventually(lambda: events(tmp_path)["a"])
@@ -414,28 +398,6 @@ def test_a_job_that_cannot_be_loaded_is_skipped_and_kept(start, add, fired, monk
         assert leader.store.get_next_run_time() is None
     assert caplog.text.count("Job 'a' is unusable") == 1
     assert [job.id for job in client.get_jobs()] == ["a"]
-
-
-def test_a_scheduler_continues_after_an_outage(start, add, url, tmp_path, caplog):
-    with contextlib.ExitStack() as stack:
-        served = stack.enter_context(velocity.from_url(url))
-        server = stack.enter_context(velocity.serve(served, f"unix:{tmp_path}/s"))
-        remote = f"velocity://?socket={tmp_path}/s&timeout=0.1"
-        for _ in attempts():
-            with contextlib.suppress(velocity.UnavailableError):  # a stall exceeds the timeout
-                stack.enter_context(database(remote))
-                scheduler = start(1, url=remote)
-                break
-        add(start(paused=True), "a", "interval", seconds=0.02)
-        eventually(lambda: events(tmp_path)["a"])
-        server.close()
-        eventually(
-            lambda: "Cannot process the jobs" in caplog.text or not scheduler.store.is_leader
-        )
-        before = events(tmp_path)["a"]
-        stack.enter_context(velocity.serve(served, f"unix:{tmp_path}/s"))
-        eventually(lambda: events(tmp_path)["a"] > before + 1)
-        scheduler.shutdown()
 
 
 @pytest.mark.parametrize("lease", [0, "soon", None, float("inf")], ids=str)

@@ -114,7 +114,7 @@ def test_an_exception_fails_the_task_without_a_retry(url, task, args, kind, text
 
 
 def test_a_return_value_that_does_not_fit_fails_the_task(tmp_path):
-    with using(url_of(tmp_path) + "&max_memory=4MB"):
+    with using(url_of(tmp_path) + "&max_memory=4MB", lease=4):  # it waits an eighth for space
         result = run(tasks.large, 5_000_000)
     assert result.status == "FAILED" and issubclass(error_classes(result)[0], MemoryError)
 

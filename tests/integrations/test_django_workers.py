@@ -23,7 +23,6 @@ set_up()
 from django.utils import timezone
 from django_tasks import default_task_backend as backend
 
-import velocity
 from support.django_site import tasks
 from support.manual import ROOT
 from support.processes.children import worker_of
@@ -74,17 +73,6 @@ def test_sigterm_stops_a_worker_after_its_current_task(url, log):
         assert process.wait(DEADLINE) == 0
         assert finished(current).worker_ids == [id_of(process)]
         assert (current.status, backend.get_result(following.id).status) == ("SUCCESSFUL", "READY")
-
-
-@pytest.mark.slow
-def test_a_second_signal_interrupts_the_task_and_releases_it(url, log):
-    with using(url), worker(url, max_attempts=1) as process:
-        result, _ = tasks.gated.enqueue(log), tasks.echo.enqueue()
-        eventually(lambda: tasks.lines_of(log))
-        process.send_signal(signal.SIGINT)
-        process.send_signal(signal.SIGTERM)
-        assert process.wait(DEADLINE) == 130
-        assert backend.queue.claim().id == result.id
 
 
 @pytest.mark.slow
@@ -168,35 +156,6 @@ def test_no_task_is_lost_when_busy_owners_are_killed(url, log):
             assert {finished(result).status for result in results} == {"SUCCESSFUL"}
     assert len(tasks.lines_of(log)) <= sum(result.attempts for result in results)
     assert all(len(result.errors) == result.attempts - 1 for result in results)
-
-
-@pytest.mark.slow
-def test_a_worker_outlasts_a_restart_of_the_server_and_keeps_its_result(tmp_path):
-    """A stalled machine may lose any lease, so each further attempt has a longer one."""
-
-    @contextlib.contextmanager
-    def server():
-        with velocity.open(tmp_path / "data") as db:
-            with contextlib.closing(velocity.serve(db, f"unix:{tmp_path}/socket")):
-                with using(f"{url}&timeout={DEADLINE}"):
-                    yield
-
-    url, lease = f"velocity://?socket={tmp_path}/socket", 5
-    for _ in attempts(lambda: "every lease was lost"):
-        lease *= 2
-        log = str(tmp_path / f"log-{lease}")
-        with worker(f"{url}&timeout=1", lease=lease, max_attempts=None) as process:
-            assert "is waiting for the database" in process.stderr.readline()
-            with server():
-                result = tasks.gated.enqueue(log)
-                eventually(lambda log=log: tasks.lines_of(log))
-            open_gate(log)
-            time.sleep(1.5)  # makes it likely that storing the result fails at first
-            with server():
-                assert finished(result).return_value == process.pid
-                assert finished(tasks.echo.enqueue()).status == "SUCCESSFUL"
-            if result.attempts == 1:
-                return
 
 
 @pytest.mark.slow

@@ -104,7 +104,7 @@ def main(directory, url, lease, *arguments):
         record(directory, "discarded")
 
     def note_outage(entry):
-        if "unavailable" in entry.msg:
+        if "unavailable" in entry.msg or "retrying" in entry.msg:
             record(directory, f"outage in {arguments[0]}")
         return True
 

@@ -22,7 +22,12 @@ class ServeProcess:
     """`transport` is unix, tcp or tls, and `config` is TOML. Clients pass `url` to `from_url`."""
 
     def __init__(
-        self, directory: Path, transport: str, config: str = "", flags: Sequence[str] = ()
+        self,
+        directory: Path,
+        transport: str,
+        config: str = "",
+        flags: Sequence[str] = (),
+        launcher: Sequence[str] = (),
     ) -> None:
         if transport == "unix":
             address, self.url = f"unix:{directory}/socket", f"velocity://?socket={directory}/socket"
@@ -30,8 +35,8 @@ class ServeProcess:
             address = f"{HOST}:{free_ports(1)[0]}"
             self.url = f"velocity://{address}"
         (directory / "server.toml").write_text(config)
-        self._command = [*VELOCITY, "serve", "-d", directory / "data", "--listen", address]
-        self._command += ["--config", directory / "server.toml", *flags]
+        self._command = [*launcher, *VELOCITY, "serve", "-d", directory / "data"]
+        self._command += ["--listen", address, "--config", directory / "server.toml", *flags]
         if transport == "tls":
             make_certificates(str(directory / "tls"), {"app": [HOST]})
             names = {"ca": "ca.pem", "cert": "app.pem", "key": "app.key"}

@@ -51,6 +51,7 @@ class Leadership:
         self._scheduler, self._new_lock, self._watch = scheduler, new_lock, watch
         self._lease, self._logger, self._pid = lease, logger, os.getpid()
         self._term: Term | None = None
+        self._lock: velocity.Lock | None = None  # the latest
         self._responded = threading.Event()  # a round has begun since the last wakeup
         self._stopped = threading.Event()
         self._ends_at_exit = False  # False if the interpreter waits for the thread of the rounds
@@ -122,7 +123,10 @@ class Leadership:
 
     def _acquire(self) -> Term | None:
         """Wait for the lock. Return None once the scheduler is paused or stopped."""
-        lock, since = self._new_lock(), time.monotonic()
+        if self._lock is not None:  # after an outage, it would otherwise wait for its own lease
+            self._lock.release()
+        self._lock = lock = self._new_lock()
+        since = time.monotonic()
         while self._is_running():
             if lock.acquire(wait=self._lease / 3, renew=False):
                 now = time.monotonic()

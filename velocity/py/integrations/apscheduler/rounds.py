@@ -18,6 +18,7 @@ from apscheduler import events
 from apscheduler.executors.base import MaxInstancesReachedError
 
 import velocity
+from velocity.py.api.queue.outages import FULL
 from velocity.py.integrations.apscheduler.framework import dispatch, executor_of, is_executor_closed
 from velocity.py.integrations.apscheduler.leadership import RETRY, Leadership, Term
 from velocity.py.integrations.apscheduler.records import JobRecords, pickled, seconds, zone_of
@@ -84,7 +85,7 @@ class Rounds:
             if len(batch) == 1:
                 self._fire_unqueued(batch[0], term)
                 return
-        except velocity.MemoryLimitError as error:  # a later job may free memory
+        except FULL as error:  # a later job may make space
             self._failed(error)
             return
         for each in batch:
@@ -102,7 +103,7 @@ class Rounds:
 
         try:
             ours, new = records.db.run_transaction(advance)
-        except (velocity.MemoryLimitError, ValueError):
+        except (*FULL, ValueError):
             return False
         try:
             self._submit_queued(new)

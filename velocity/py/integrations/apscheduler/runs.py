@@ -16,6 +16,7 @@ from typing import Any
 from apscheduler.events import EVENT_JOB_ERROR, EVENT_JOB_EXECUTED, EVENT_JOB_MISSED
 
 import velocity
+from velocity.py.api.queue.outages import LeaseRetries, Outage, is_transient
 from velocity.py.integrations.apscheduler.framework import GuardedTimes
 from velocity.py.integrations.apscheduler.leadership import RETRY
 from velocity.py.integrations.apscheduler.records import JobRecords, new_revision
@@ -91,7 +92,13 @@ class Runs:
             self._settle(run)
 
     def _settle(self, run: velocity.Job) -> bool:
-        """Complete a run, and return whether this claim was the one that did."""
+        """Complete a run, and return whether this claim was the one that did.
+
+        After an unknown outcome, it outlasts the lease: the queue may no longer have the run.
+        """
+        logger = self._records.logger
+        action = f"record a run of job {run.body['job']!r}"
+        retries, outage = LeaseRetries(run, action, logger), Outage(action, logger)
         end, is_uncertain = time.monotonic() + KEEP, False
         while True:
             try:
@@ -99,12 +106,12 @@ class Runs:
                     return True
                 return (found := self.queue.get(run.id)) is not None and found.result == run.fence
             except velocity.VelocityError as error:
-                is_outage = isinstance(error, velocity.UnavailableError)
                 is_uncertain |= getattr(error, "outcome", None) == "unknown"
-                if not (is_outage and is_uncertain) or time.monotonic() > end:
+                delay = retries.delay_after(error)
+                if not delay and is_uncertain and is_transient(error) and time.monotonic() < end:
+                    delay = outage.delay_after(error)
+                if not delay:
                     fate = "may be lost" if is_uncertain and not self._rerun else "stays queued"
-                    self._records.logger.warning(
-                        "A run of job %r %s: %s", run.body["job"], fate, error
-                    )
+                    logger.warning("A run of job %r %s: %s", run.body["job"], fate, error)
                     return False
-            time.sleep(RETRY / 10)
+            time.sleep(delay)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import math
 from collections.abc import Iterable
 from datetime import datetime, timezone
@@ -82,6 +83,8 @@ class JobStore(BaseJobStore):  # type: ignore[misc]
             unlock_after_forks(scheduler)
             runs = open_runs(records, lease, self._rerun)
             new_lock = partial(database(self._url).lock, f"apscheduler:{self._name}", lease=lease)
+            with contextlib.suppress(velocity.VelocityError):  # an acquisition tries again
+                new_lock()._queue()  # creates its document, which a full database would refuse
             leadership = Leadership(scheduler, new_lock, records.watch, lease, records.logger)
             self._rounds = Rounds(records, runs, leadership)
 

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import contextlib
 from datetime import datetime
+from functools import cached_property
 from typing import Any
 
 from celery import beat
 
 import velocity
 from velocity._core.loggers import child_logger
+from velocity.py.api.queue.outages import TRANSIENT, Outage
 from velocity.py.integrations.celery import framework
 from velocity.py.integrations.celery.outbox import OUTAGES, Outbox
 from velocity.py.integrations.celery.storage import RUNS, collection
@@ -18,7 +20,6 @@ from velocity.py.integrations.celery.transport import Transport
 logger = child_logger("celery")
 
 STANDBY_WAIT = 5.0  # seconds; between two waits for the lock, beat checks whether it must stop
-RETRY_DELAY = 1.0
 
 
 class Scheduler(beat.Scheduler):  # type: ignore[misc]
@@ -30,6 +31,10 @@ class Scheduler(beat.Scheduler):  # type: ignore[misc]
 
     _lock: velocity.Lock | None = None  # while it is held
     _loaded = False  # whether the entries have their latest runs
+
+    @cached_property
+    def _outage(self) -> Outage:
+        return Outage("send due tasks", logger)
 
     @property
     def info(self) -> str:
@@ -57,11 +62,11 @@ class Scheduler(beat.Scheduler):  # type: ignore[misc]
             if not self._loaded:
                 self._load()
             delay: float = super().tick(*args, **kwargs)
+            self._outage.end()
         except velocity.ConflictError:  # another scheduler has sent the task
             self._loaded, delay = False, 0
-        except velocity.UnavailableError as error:
-            logger.warning("the broker is unavailable, retrying: %s", error)
-            self._loaded, delay = False, RETRY_DELAY
+        except TRANSIENT as error:
+            self._loaded, delay = False, self._outage.delay_after(error)
         return delay
 
     def _hold_lock(self) -> bool:
@@ -78,7 +83,7 @@ class Scheduler(beat.Scheduler):  # type: ignore[misc]
     def _release_lock(self) -> None:
         lock, self._lock = self._lock, None
         if lock is not None:
-            with contextlib.suppress(velocity.UnavailableError):  # its lease will end
+            with contextlib.suppress(*TRANSIENT):  # its lease will end
                 lock.release()
 
     def _load(self) -> None:

@@ -10,16 +10,16 @@ from typing import Any
 
 import velocity
 from velocity._core.loggers import child_logger
+from velocity.py.api.queue.outages import TRANSIENT
 from velocity.py.integrations.celery.bindings import Bindings
 from velocity.py.integrations.celery.ordering import STRATEGIES
 from velocity.py.integrations.celery.revocations import Revocations
-from velocity.py.integrations.celery.storage import MESSAGES, masked
+from velocity.py.integrations.celery.storage import LEASE, MESSAGES, masked
 from velocity.py.integrations.databases import database
 
 logger = child_logger("celery")
 
 MAILBOX = ".pidbox"  # ends the names of the exchanges and queues for commands and their replies
-LEASE = 30  # seconds
 MAX_ATTEMPTS = 20
 BINDING_TTL = 60  # seconds
 TEMPORARY_MESSAGE_TTL = 86400  # seconds; nobody empties the temporary queue of a killed process
@@ -87,7 +87,7 @@ class Broker:
     def release(self, jobs: Iterable[velocity.Job]) -> None:
         """Return jobs to the queue. Without a database, they return when their leases end."""
         if not self.inherited:
-            with contextlib.suppress(velocity.UnavailableError, velocity.DatabaseClosedError):
+            with contextlib.suppress(*TRANSIENT, velocity.DatabaseClosedError):
                 for job in jobs:
                     job.release(keep_position=True)
 
@@ -127,7 +127,7 @@ class Broker:
             return
         self.bindings.stop_renewal()
         # Without a database, the bindings and the messages of these queues expire.
-        with contextlib.suppress(velocity.UnavailableError, velocity.DatabaseClosedError):
+        with contextlib.suppress(*TRANSIENT, velocity.DatabaseClosedError):
             for queue, declaration in list(self._declared.items()):
                 if declaration.exclusive:
                     self.delete(queue)

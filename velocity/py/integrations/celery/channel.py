@@ -12,6 +12,7 @@ from kombu.transport import base, virtual
 import velocity
 from velocity._core.loggers import child_logger
 from velocity._core.plurals import counted
+from velocity.py.api.queue.outages import TRANSIENT
 from velocity.py.integrations.celery import framework
 from velocity.py.integrations.celery.broker import MAILBOX, Broker, report_outage
 from velocity.py.integrations.celery.messages import Message, job_of, message_of, new_tag
@@ -57,7 +58,7 @@ class QoS(virtual.QoS):  # type: ignore[misc]
         if (transport := self.channel.connection) is not None:
             if was_full or unblocked:
                 transport.dispatcher.wake()
-            transport.dispatcher.run(partial(_settle_or_warn, job, settle))
+            transport.dispatcher.run(partial(_settle_or_warn, self.channel.broker, job, settle))
 
     def restore_unacked(self) -> list[Any]:
         jobs, self.jobs = self.jobs, {}
@@ -68,8 +69,19 @@ class QoS(virtual.QoS):  # type: ignore[misc]
         return []
 
 
-def _settle_or_warn(job: velocity.Job, settle: Callable[[velocity.Job], bool]) -> None:
-    if not settle(job):
+def _settle_or_warn(
+    broker: Broker, job: velocity.Job, settle: Callable[[velocity.Job], bool]
+) -> None:
+    """The dispatcher repeats this after a transient error, until the lease has ended."""
+    try:
+        was_held = not job.lost
+        # In a full database, the task itself has removed its message.
+        is_settled = settle(job) or (was_held and broker.messages.get(job.id) is None)
+    except TRANSIENT:
+        if not job.lost:
+            raise
+        is_settled = False
+    if not is_settled:
         logger.warning(
             "the lease of message %s in queue %r was lost, so it is delivered again",
             job.id,

@@ -10,9 +10,11 @@ documents last twice as long, so it suffices to renew them once in each time to 
 
 from __future__ import annotations
 
+import contextlib
 import math
 import time
 from collections.abc import Callable, Mapping, Sequence
+from functools import cached_property
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
@@ -22,6 +24,8 @@ from celery.result import ResultSet, result_from_tuple
 
 import velocity
 from velocity._core.loggers import child_logger
+from velocity.py.api.queue.outages import FULL
+from velocity.py.integrations.celery import task_writes
 from velocity.py.integrations.celery.outbox import OUTAGES, Outbox
 from velocity.py.integrations.celery.storage import CHORDS, RESULTS, collection
 
@@ -53,10 +57,13 @@ class Chord:
 
     def __init__(self, backend: ResultBackend, group_id: str) -> None:
         self._backend, self._db = backend, backend.database
-        self._documents = collection(self._db, CHORDS)
         self._id: str = backend.get_key_for_chord(group_id)
         self._ttl = _idle_limit(backend)
         self._part_ttl = self._ttl and 2 * self._ttl
+
+    @cached_property
+    def _documents(self) -> velocity.Collection:
+        return collection(self._db, CHORDS)
 
     def _prefix(self, state: State) -> str:
         return f"{self._id}/{state['run']}/"
@@ -97,12 +104,15 @@ class Chord:
             for key, fields, ttl in writes:
                 tx.put(RESULTS, key, fields, ttl=ttl)
 
-        state = self._change(add)
+        self._change(add, afterwards=self._maintain_parts)
+
+    def _maintain_parts(self, state: State) -> None:
         if state["joined"]:  # the state remains, so that repeated tasks are ignored
             prefix = self._prefix(state)
             self._documents.delete_where({"_id": {"$gt": prefix, "$lt": f"{prefix}~"}})
         elif self._ttl and time.time() > state.get("renewed", 0) + self._ttl:
-            self._renew(state)
+            with contextlib.suppress(*FULL):  # the next task tries again
+                self._renew(state)
 
     def _renew(self, state: State) -> None:
         now, documents = time.time(), self._documents.scan(self._prefix(state))
@@ -110,18 +120,28 @@ class Chord:
             self._documents.put_many(batch, ttl=self._part_ttl)
         self._change(lambda tx, state: state.update(renewed=now))
 
-    def _change(self, change: Callable[[velocity.Transaction, State], None]) -> State:
-        """Change the state in a transaction, and return it."""
+    def _change(
+        self,
+        change: Callable[[velocity.Transaction, State], None],
+        afterwards: Callable[[State], None] = lambda state: None,
+    ) -> None:
+        """Change the state in a transaction."""
+        state: State = {}
 
-        def attempt(tx: velocity.Transaction) -> State:
-            before = dict(tx.get(CHORDS, self._id, {**NEW, "renewed": time.time()}))
+        def attempt(tx: velocity.Transaction) -> None:
+            nonlocal state
+            before = dict(tx.get(self._documents.name, self._id, {**NEW, "renewed": time.time()}))
             change(tx, state := dict(before))
             if state != before:
                 ttl = (state["joined"] and self._backend.expires) or self._ttl
                 tx.put(CHORDS, self._id, state, ttl=ttl)
-            return state
 
-        return self._db.run_transaction(attempt, timeout=None)
+        write = task_writes.Write(
+            alone=lambda: self._db.run_transaction(attempt, timeout=None),
+            within=attempt,
+            afterwards=lambda: afterwards(state),
+        )
+        task_writes.apply(self._db, write)
 
     def _join(
         self,

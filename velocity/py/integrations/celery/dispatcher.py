@@ -16,14 +16,13 @@ from typing import TYPE_CHECKING, Any
 
 import velocity
 from velocity._core.loggers import child_logger
+from velocity.py.api.queue.outages import TRANSIENT, Outage
 from velocity.py.integrations.celery.broker import MAILBOX, Broker
 
 if TYPE_CHECKING:
     from velocity.py.integrations.celery.channel import Channel
 
 logger = child_logger("celery")
-
-RETRY_DELAY = 1.0  # seconds
 
 
 class Dispatcher:
@@ -35,7 +34,8 @@ class Dispatcher:
         self._listeners: dict[Channel, velocity.Listener] = {}  # opened on first use
         self._wakeup: tuple[socket.socket, socket.socket] | None = None  # reader and writer
         self._hub: Any = None
-        self._postponed: deque[Callable[[], object]] = deque()  # until the database is available
+        self._postponed: deque[Callable[[], object]] = deque()  # until the database accepts them
+        self._outage = Outage("use the broker", logger)
 
     def subscribe(self, channel: Channel, queues: set[str]) -> None:
         """Set the queues that a channel consumes from."""
@@ -82,7 +82,8 @@ class Dispatcher:
         for end in wakeup or ():
             end.close()
         if not self._broker.inherited:
-            self._run_postponed()
+            with contextlib.suppress(*TRANSIENT):  # then their leases end
+                self._run_postponed()
 
     # --- without an event loop ---
 
@@ -175,7 +176,7 @@ class Dispatcher:
                 break
 
     def run(self, call: Callable[[], object]) -> None:
-        """Call the database. In an event loop, postpone the call if that is unavailable.
+        """Call the database. In an event loop, postpone the call after a transient error.
 
         A connection error would make the worker return its unacknowledged messages, including those
         whose tasks are running. The handle reconnects by itself, and their leases may well survive.
@@ -185,25 +186,28 @@ class Dispatcher:
             return
         try:
             call()
-        except velocity.UnavailableError as error:
+        except TRANSIENT as error:
             if self._hub is None:
                 raise
-            logger.warning("the broker is unavailable, retrying: %s", error)
             self._postponed.append(call)
-            self._hub.call_later(RETRY_DELAY, self._retry)
+            self._hub.call_later(self._outage.delay_after(error), self._retry)
 
     def _retry(self) -> None:
+        delay = 0.0
         try:
             self._run_postponed()
+            self._outage.end()
+        except TRANSIENT as error:
+            delay = self._outage.delay_after(error)
         finally:
             if self._postponed and self._hub is not None:
-                self._hub.call_later(RETRY_DELAY, self._retry)
+                self._hub.call_later(delay, self._retry)
 
     def _run_postponed(self) -> None:
         while self._postponed:
             call = self._postponed.popleft()
             try:
                 call()
-            except velocity.UnavailableError:
-                self._postponed.appendleft(call)
-                return
+            except TRANSIENT:
+                self._postponed.append(call)  # an acknowledgement behind it may make space
+                raise

@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import signal
 from abc import ABC, abstractmethod
+from collections.abc import Callable
 from typing import Any
 
+from celery import states
+from celery._state import get_current_worker_task
 from celery.backends.base import KeyValueStoreBackend
 
 
@@ -49,3 +53,33 @@ def worker_state() -> Any:
     from celery.worker import state  # imports the entire worker, which few producers need
 
     return state
+
+
+def worker_task() -> Any:
+    """Return the task that a worker is running in this thread, or None."""
+    task = get_current_worker_task()
+    return None if task is None or task.request.is_eager else task
+
+
+def is_acknowledged_after(task: Any, state: str) -> bool:
+    """Return whether a worker acknowledges a task with `acks_late` that has ended in this state."""
+    if state == states.FAILURE:
+        setting = getattr(task, "acks_on_failure", None)  # newer than Celery 5.4
+        return bool(task.acks_on_failure_or_timeout if setting is None else setting)
+    return bool(state != states.REJECTED)
+
+
+def replace_sigint_callback(worker: Any, callback: Callable[[Any], None]) -> None:
+    """Replace the step that makes the next SIGINT a cold shutdown, if the handler is Celery's."""
+    from celery.apps.worker import install_worker_int_handler
+
+    if getattr(signal.getsignal(signal.SIGINT), "__name__", None) == "worker_Warm":
+        install_worker_int_handler(worker, callback=callback)
+
+
+def begin_cold_shutdown(worker: Any) -> None:
+    """Act as Celery does on a second SIGINT."""
+    from celery.apps.worker import install_worker_term_hard_handler
+
+    install_worker_term_hard_handler(worker, sig="SIGINT")
+    signal.raise_signal(signal.SIGINT)

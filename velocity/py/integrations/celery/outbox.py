@@ -10,7 +10,9 @@ from typing import Any
 from kombu.exceptions import OperationalError
 
 import velocity
+from velocity.py.integrations.celery import task_writes
 from velocity.py.integrations.celery.storage import MESSAGES
+from velocity.py.integrations.celery.task_writes import Write
 
 OUTAGES = velocity.UnavailableError, OperationalError  # a publish with retries raises the second
 
@@ -43,4 +45,5 @@ def publish(db: velocity.VelocityDB, messages: velocity.Queue, job: dict[str, An
     if outbox is not None and outbox.db is db:
         outbox.jobs.append(job)
     else:
-        messages.put(**job)
+        write = Write(lambda: messages.put(**job), lambda tx: tx.enqueue(messages, **job))
+        task_writes.apply(db, write)

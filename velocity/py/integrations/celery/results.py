@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import closing
+from contextlib import closing, suppress
 from contextvars import ContextVar
 from typing import Any
 from urllib.parse import quote, urlencode
@@ -16,9 +16,10 @@ from celery.result import GroupResult
 from kombu.utils.functional import retry_over_time
 
 import velocity
-from velocity.py.integrations.celery import framework
+from velocity.py.api.queue.outages import FULL
+from velocity.py.integrations.celery import framework, task_writes
 from velocity.py.integrations.celery.chords import Chord, Write
-from velocity.py.integrations.celery.storage import RESULTS, collection, masked
+from velocity.py.integrations.celery.storage import CHORDS, RESULTS, collection, masked
 from velocity.py.integrations.celery.updates import updates
 from velocity.py.integrations.databases import database
 
@@ -45,6 +46,7 @@ class ResultBackend(framework.Backend):
     key_t = str
     supports_autoexpire = supports_native_join = True
     supports_result_compression = supports_failure_expires = True
+    _has_collections = False
 
     def __init__(self, app: Any, url: str | None = None, **kwargs: Any) -> None:
         if url in (None, "velocity://"):
@@ -79,6 +81,15 @@ class ResultBackend(framework.Backend):
         """Return the URL for log output, by default without its token."""
         return str(self.url) if include_password else masked(self.url or "")
 
+    def on_task_call(self, producer: Any, task_id: str) -> dict[str, Any]:
+        """Create the collections before the tasks that need them can fill the database."""
+        if not self._has_collections and self.url == self.app.conf.broker_write_url:
+            self._has_collections = True
+            with suppress(velocity.VelocityError):  # the first use tries again
+                for name in RESULTS, CHORDS:
+                    collection(self.database, name)
+        return {}
+
     def exception_safe_to_retry(self, exc: Exception) -> bool:
         """Return whether `result_backend_always_retry` applies to this exception."""
         return isinstance(exc, velocity.UnavailableError)
@@ -91,7 +102,12 @@ class ResultBackend(framework.Backend):
 
     def get(self, key: str) -> Any:
         """Return the serialized value of a key, or None."""
-        document = self._retried(lambda: self._results.get(key))
+        try:
+            document = self._retried(lambda: self._results.get(key))
+        except FULL:
+            if RESULTS in self.database.list_collections():
+                raise
+            return None  # there was no space to create the collection
         return None if document is None else document["value"]
 
     def mget(self, keys: list[str]) -> list[Any]:
@@ -108,8 +124,13 @@ class ResultBackend(framework.Backend):
         fields = {"key": key, "state": state, "value": value}
         if (deferred := _deferred.get()) is not None:
             deferred.append((key, fields, ttl))
-        else:
-            self._retried(lambda: self._results.put(key, fields, ttl=ttl))
+            return
+        write = task_writes.Write(
+            alone=lambda: self._retried(lambda: self._results.put(key, fields, ttl=ttl)),
+            within=lambda tx: tx.put(self._results.name, key, fields, ttl=ttl),
+            result_key=key,
+        )
+        task_writes.apply(self._retried(lambda: self.database), write)
 
     def delete(self, key: str) -> None:
         """Delete a key."""

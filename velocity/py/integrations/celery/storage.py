@@ -13,6 +13,8 @@ RESULTS = "celery_results"
 CHORDS = "celery_chords"
 RUNS = "celery_beat"
 
+LEASE = 30  # seconds, by default
+
 _TOKEN = re.compile(r"(?<=[?&]token=)[^&]*")
 _CREDENTIALS = re.compile(r"(?<=://)[^/?]*(?=@)")
 

@@ -2,25 +2,27 @@
 
 from __future__ import annotations
 
+import contextlib
 import logging
 import os
 import socket
-import time
-from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from django.db import connections
 
 import velocity
+from velocity.py.api.queue.events import DONE
+from velocity.py.api.queue.outages import FULL, TRANSIENT
 from velocity.py.integrations.django import records
 from velocity.py.integrations.django.framework import base, signals
+from velocity.py.integrations.writes import retry_while_held, store_result
 
 # Not below "velocity", which is silent unless logging is configured.
 logger = logging.getLogger("velocity_worker")
 
-RETRY_PAUSE = 0.5  # seconds between two calls to an unavailable database
 # The database rejects an outcome with these if it is too large.
-REJECTIONS = velocity.SchemaError, velocity.QueryError, velocity.MemoryLimitError
+REJECTIONS = (velocity.SchemaError, velocity.QueryError, *FULL)
 
 
 def new_worker_id() -> str:
@@ -36,24 +38,34 @@ class Attempt:
         self._result: Any = None  # the TaskResult, once the task has been imported
 
     def run(self) -> None:
-        """Only `KeyboardInterrupt` and database errors propagate."""
+        """Only `KeyboardInterrupt` and permanent database errors propagate."""
         _close_stale_connections()
         try:
             if (body := self._register()) is not None:
                 self._execute(body)
         except KeyboardInterrupt:
-            self._job.release(keep_position=True)
+            with contextlib.suppress(*TRANSIENT):  # then its lease ends
+                self._job.release(keep_position=True)
             raise
+        except TRANSIENT as error:
+            logger.error("Task id=%s may run again: %s", self._job.id, error)
         finally:
             _close_stale_connections()
 
     def _register(self) -> records.Record | None:
-        """Store the worker's id first, so that it survives a kill. Return the job's new body."""
+        """Store the worker's id first, so that it survives a kill. Return the job's new body.
+
+        In a full database, the task runs without that record. None means that the lease is lost.
+        """
         job, jobs = self._job, self._backend.queue.jobs
         body = records.with_run(job, self._worker_id)
         held = {"state": "held", "attempts": job.attempts}
-        stored = self._write(lambda: jobs.compare_and_swap(job.id, held, {"body": body}).success)
-        return body if stored else None
+        write = partial(jobs.compare_and_swap, job.id, held, {"body": body})
+        with contextlib.suppress(*FULL):
+            if not retry_while_held(job, write, logger, excluding=FULL).success:
+                self._report_lost()
+                return None
+        return body
 
     def _execute(self, body: records.Record) -> None:
         try:
@@ -62,11 +74,8 @@ class Attempt:
             raise
         except BaseException as error:
             self._finish(records.failure(error))  # Django logs the exception being handled
-            return
-        try:
+        else:
             self._finish(outcome)
-        except REJECTIONS as error:
-            self._finish(records.failure(error))
 
     def _call(self, body: records.Record) -> Any:
         job, alias = self._job, self._backend.alias
@@ -77,8 +86,22 @@ class Attempt:
         return task.call(*context, *result.args, **result.kwargs)
 
     def _finish(self, outcome: records.Record) -> None:
+        """A return value that does not fit fails the task, if the error takes less space.
+
+        Otherwise the job is removed, which makes space for the results of the next tasks.
+        """
         job = self._job
-        if not self._write(lambda: job.done(outcome)):
+        try:
+            is_done = store_result(job, partial(job.done, outcome), logger)
+        except REJECTIONS as error:
+            failure = records.failure(error)
+            if len(outcome.get("value", "")) > len(failure["error"]["traceback"]):
+                self._finish(failure)
+                return
+            is_done = retry_while_held(job, partial(job._settle, DONE, None, 0, 0), logger)
+            logger.error("Task id=%s is finished, but its result is not kept: %s", job.id, error)
+        if not is_done:
+            self._report_lost()
             return
         if self._result is None:
             logger.exception("Task id=%s path=%s could not be loaded", job.id, job.body["task"])
@@ -86,19 +109,8 @@ class Attempt:
         records.finish(self._result, outcome)
         signals.task_finished.send_robust(type(self._backend), task_result=self._result)
 
-    def _write(self, write: Callable[[], bool]) -> bool:
-        """Repeat a write while the database is unavailable. Return False if the lease is lost."""
-        while True:
-            try:
-                if write():
-                    return True
-                break
-            except velocity.UnavailableError:
-                if self._job.lost:
-                    break
-                time.sleep(RETRY_PAUSE)
+    def _report_lost(self) -> None:
         logger.warning("Task id=%s lost its lease, so this attempt is discarded", self._job.id)
-        return False
 
 
 def _close_stale_connections() -> None:

@@ -7,11 +7,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 import velocity
+from velocity.py.api.queue.outages import with_resends
 from velocity.py.integrations.databases import database
 from velocity.py.integrations.django import records
 from velocity.py.integrations.django.attempt import Attempt, new_worker_id
 from velocity.py.integrations.django.framework import BaseTaskBackend, exceptions, signals
-from velocity.py.integrations.django.storage import check_options, checked_url, resend
+from velocity.py.integrations.django.storage import check_options, checked_url
 
 DEFAULTS = {"url": None, "collection": None, "lease": 30, "max_attempts": 5, "keep": 86_400}
 
@@ -35,7 +36,7 @@ class TaskBackend(BaseTaskBackend):  # type: ignore[misc]
         options = DEFAULTS | dict(self.options)
         self._url = checked_url(f"{setting}['url']", options.pop("url"))
         self._collection = options.pop("collection") or f"django_tasks_{alias}"
-        self._queue_options = options
+        self._queue_options = options | {"native_types": False}
         self._opened: tuple[velocity.VelocityDB, velocity.Queue] | None = None
 
     @property
@@ -43,8 +44,7 @@ class TaskBackend(BaseTaskBackend):  # type: ignore[misc]
         """The job queue. A job's id is that of the `TaskResult`, and its topic the queue name."""
         if self._opened is None or self._opened[0].closed:
             db = database(self._url)
-            queue = resend(db.queue, self._collection, native_types=False, **self._queue_options)
-            self._opened = db, queue
+            self._opened = db, with_resends(db.queue, self._collection, **self._queue_options)
         return self._opened[1]
 
     def enqueue(self, task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Any:
@@ -59,7 +59,7 @@ class TaskBackend(BaseTaskBackend):  # type: ignore[misc]
         id, body = os.urandom(16).hex(), records.new_body(task, args, kwargs)
         at = task.run_after and task.run_after.timestamp()
         priority = int(task.priority)
-        resend(self.queue.put, body, topic=task.queue_name, priority=priority, at=at, id=id)
+        with_resends(self.queue.put, body, topic=task.queue_name, priority=priority, at=at, id=id)
         result = records.unfinished(task, self.alias, id, body)
         signals.task_enqueued.send(type(self), task_result=result)
         return result

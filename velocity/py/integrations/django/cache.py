@@ -18,8 +18,9 @@ from django.core.cache.backends.base import DEFAULT_TIMEOUT, BaseCache
 
 import velocity
 from velocity.py.api.attempts import Attempts
+from velocity.py.api.queue.outages import with_resends
 from velocity.py.integrations.databases import database
-from velocity.py.integrations.django.storage import check_options, checked_url, resend
+from velocity.py.integrations.django.storage import check_options, checked_url
 from velocity.py.integrations.levels import strong_collection
 
 DEFAULT_COLLECTION = "django_cache"
@@ -61,9 +62,9 @@ class Cache(BaseCache):  # type: ignore[misc]
         if (opened := _collections.get(self._address)) is None or opened[0].closed:
             url, name = self._address
             db = database(url)
-            entries = resend(strong_collection, db, name)
+            entries = with_resends(strong_collection, db, name)
             with contextlib.suppress(*NO_INDEX):
-                resend(entries.create_index, "written")
+                with_resends(entries.create_index, "written")
             opened = _collections[self._address] = db, entries
         return opened[1]
 
@@ -88,8 +89,8 @@ class Cache(BaseCache):  # type: ignore[misc]
         """Store a value."""
         id, fields, ttl = self._id(key, version), _fields(value), self._ttl(timeout)
         if ttl == 0:
-            resend(self.entries.delete, id)
-        elif resend(self.entries.put, id, fields, ttl=ttl) == 1:  # the version of a new entry
+            with_resends(self.entries.delete, id)
+        elif with_resends(self.entries.put, id, fields, ttl=ttl) == 1:  # the version of a new entry
             self._sweep(id)
 
     def set_many(
@@ -98,9 +99,9 @@ class Cache(BaseCache):  # type: ignore[misc]
         """Store several values atomically. Return the keys that failed, which are none."""
         entries = {self._id(key, version): _fields(value) for key, value in data.items()}
         if (ttl := self._ttl(timeout)) == 0:
-            resend(self.entries.delete_many, list(entries))
+            with_resends(self.entries.delete_many, list(entries))
         elif entries:
-            resend(self.entries.put_many, entries.items(), ttl=ttl)
+            with_resends(self.entries.put_many, entries.items(), ttl=ttl)
             self._sweep(next(reversed(entries)), len(entries))
         return []
 
@@ -125,12 +126,14 @@ class Cache(BaseCache):  # type: ignore[misc]
             return entries.delete(id)
         if ttl is not None:
             fields = {"written": time.time()}
-            return resend(entries.find_one_and_update, {"_id": id}, fields, ttl=ttl) is not None
+            return (
+                with_resends(entries.find_one_and_update, {"_id": id}, fields, ttl=ttl) is not None
+            )
         attempts = Attempts("touch")  # only a replacement removes the expiry
         while attempts.begin() and (entry := entries.get(id)) is not None:
             same = {"value": entry["value"]}
             fields = {**same, "written": time.time()}
-            if resend(entries.compare_and_swap, id, same, fields, replace=True):
+            if with_resends(entries.compare_and_swap, id, same, fields, replace=True):
                 return True
         return False
 
@@ -159,15 +162,15 @@ class Cache(BaseCache):  # type: ignore[misc]
 
     def delete(self, key: Any, version: int | None = None) -> bool:
         """Remove a key. Return whether it existed."""
-        return resend(self.entries.delete, self._id(key, version))
+        return with_resends(self.entries.delete, self._id(key, version))
 
     def delete_many(self, keys: Iterable[Any], version: int | None = None) -> None:
         """Remove several keys atomically."""
-        resend(self.entries.delete_many, [self._id(key, version) for key in keys])
+        with_resends(self.entries.delete_many, [self._id(key, version) for key in keys])
 
     def clear(self) -> None:
         """Remove all entries of the collection, whatever their prefix and version."""
-        resend(self.entries.clear)
+        with_resends(self.entries.clear)
 
     def _id(self, key: Any, version: int | None) -> str:
         full: str = self.make_and_validate_key(key, version)
@@ -195,7 +198,7 @@ class Cache(BaseCache):  # type: ignore[misc]
             oldest = entries.find(None, "written", step + 1, fields=["written"])
             if not (ids := [entry.id for entry in oldest if entry.id != newest][:step]):
                 return
-            removed += resend(entries.delete_many, ids)
+            removed += with_resends(entries.delete_many, ids)
 
 
 def _integer_option(params: Mapping[str, Any], name: str, default: int) -> int:

@@ -10,7 +10,8 @@ from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError
 
 import velocity
-from velocity.py.integrations.django.attempt import RETRY_PAUSE, logger, new_worker_id
+from velocity.py.api.queue.outages import Outage
+from velocity.py.integrations.django.attempt import logger, new_worker_id
 from velocity.py.integrations.django.backend import TaskBackend
 from velocity.py.integrations.django.framework import task_backends
 from velocity.py.integrations.django.shutdown import Shutdown
@@ -67,25 +68,28 @@ class Worker:
         self._backend, self._queues = backend, queues
 
     def run(self, shutdown: Shutdown, burst: bool, limit: float) -> None:
-        """Except in burst mode, the worker outlasts an outage of the database."""
-        wait, available = 0 if burst else CLAIM_WAIT, True
+        """Except in burst mode, the worker outlasts the failures of its database."""
+        outage = Outage("claim tasks", logger)
+        is_open = False
         while not shutdown.requested and self.count < limit:
             try:
-                if self._backend.work_one(wait, queues=self._queues, worker_id=self.id):
+                queue = self._backend.queue
+                is_open = True
+                wait = 0 if burst or outage.is_ongoing else CLAIM_WAIT
+                has_worked = self._backend.work_one(wait, queues=self._queues, worker_id=self.id)
+                outage.end()
+                if has_worked:
                     self.count += 1
                 elif burst:
                     return
                 else:
-                    with self._backend.queue.listener(self._queues) as listener:
+                    with queue.listener(self._queues) as listener:
                         shutdown.wait(listener)
-                available = True
-            except velocity.UnavailableError as error:
-                if burst:
+            except velocity.VelocityError as error:
+                # A wrong path raises StorageError, and no retry would help.
+                if burst or not (is_open or isinstance(error, velocity.UnavailableError)):
                     raise
-                if available:
-                    logger.warning("Worker %s is waiting for the database: %s", self.id, error)
-                available = False
-                shutdown.wait(timeout=RETRY_PAUSE)
+                shutdown.wait(timeout=outage.delay_after(error))
 
 
 def _backend(alias: str) -> TaskBackend:

@@ -3,42 +3,35 @@
 from __future__ import annotations
 
 import contextlib
-import os
 import selectors
 import signal
 import socket
 import threading
-from types import FrameType
 
 import velocity
+from velocity.py.runtime.stop_signals import on_stop_signals
 
 
 class Shutdown:
-    """A context manager. The first signal sets `requested`, the second raises KeyboardInterrupt.
+    """A context manager. The first request sets `requested`, the second raises KeyboardInterrupt.
 
     Outside the main thread, which alone can handle signals, `requested` stays False.
     """
 
     def __init__(self) -> None:
         self.requested = False
-        self._pid = os.getpid()
         self._handles_signals = threading.current_thread() is threading.main_thread()
         self._cleanup = contextlib.ExitStack()
 
     def __enter__(self) -> Shutdown:
-        if self._handles_signals:
-            for number in (signal.SIGTERM, signal.SIGINT):
-                self._cleanup.callback(signal.signal, number, signal.signal(number, self._handle))
+        self._cleanup.enter_context(on_stop_signals(self._on_request, is_exclusive=True))
         return self
 
     def __exit__(self, *_: object) -> None:
         self._cleanup.close()
 
-    def _handle(self, number: int, frame: FrameType | None) -> None:
-        if os.getpid() != self._pid:  # a process that a task has forked must remain killable
-            signal.signal(number, signal.SIG_DFL)
-            signal.raise_signal(number)
-        if self.requested:
+    def _on_request(self, is_repeated: bool) -> None:
+        if is_repeated:
             raise KeyboardInterrupt
         self.requested = True
 

@@ -1,17 +1,11 @@
-"""Database access that the tasks backend and the cache share."""
+"""Checks the settings of the tasks backend and the cache."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
-from typing import Any, TypeVar
+from collections.abc import Mapping, Sequence
+from typing import Any
 
 from django.core.exceptions import ImproperlyConfigured
-
-import velocity
-
-T = TypeVar("T")
-
-RESENDS = 3
 
 
 def checked_url(setting: str, url: Any) -> str:
@@ -27,14 +21,3 @@ def check_options(setting: str, options: Mapping[str, Any], known: Sequence[str]
             raise ImproperlyConfigured(
                 f"unknown option {name!r} in {setting}. Expected one of {', '.join(known)}"
             )
-
-
-def resend(write: Callable[..., T], *args: Any, **kwargs: Any) -> T:
-    """Make an idempotent write, and repeat it if the owner dies before it replies."""
-    for _ in range(RESENDS):
-        try:
-            return write(*args, **kwargs)
-        except velocity.UnavailableError as error:
-            if error.outcome != "unknown":
-                raise
-    return write(*args, **kwargs)

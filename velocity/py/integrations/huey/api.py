@@ -13,11 +13,18 @@ from huey import signals
 from huey.api import ResultGroup, Task
 
 import velocity
+from velocity.py.api.queue.outages import is_transient
 from velocity.py.api.queue.transactional import is_committed
 from velocity.py.integrations.huey import framework
 from velocity.py.integrations.huey.effects import Uncommitted, run_task
-from velocity.py.integrations.huey.locks import Holders, LeasedLock, executing
-from velocity.py.integrations.huey.storage import SCHEDULE, TASKS, VelocityStorage, logger
+from velocity.py.integrations.huey.locks import Holders, LeasedLock
+from velocity.py.integrations.huey.storage import (
+    SCHEDULE,
+    TASKS,
+    VelocityStorage,
+    executing,
+    logger,
+)
 
 _TOPICS = [TASKS, SCHEDULE]
 
@@ -44,8 +51,9 @@ class VelocityHuey(framework.HookedHuey):
         """Open the database, so that a wrong setting raises at once, and return a consumer."""
         if self._is_queued:
             velocity.delegate_ownership()
-            self.storage.queue_size()
-        return super().create_consumer(**options)
+            with contextlib.suppress(velocity.UnavailableError):  # its workers log it, and retry
+                self.storage.queue_size()
+        return framework.Consumer(self, **options)
 
     # --- adding tasks ---
 
@@ -227,11 +235,10 @@ def _restart_expiry(task: Any) -> None:
 
 def _abandon(job: velocity.Job, error: BaseException) -> None:
     """Settle a job after an error outside its task, as in enqueuing the next task."""
-    transient = isinstance(error, (velocity.UnavailableError, velocity.StorageError))
     with contextlib.suppress(velocity.VelocityError):  # then its lease ends
         if isinstance(error, KeyboardInterrupt):
             job.release(keep_position=True)
-        elif transient or not isinstance(error, Exception):
+        elif is_transient(error) or not isinstance(error, Exception):
             job.retry(error=error)
         else:
             job.fail(error)

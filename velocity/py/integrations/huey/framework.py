@@ -7,7 +7,27 @@ from datetime import datetime
 from functools import partial
 from typing import Any
 
-from huey import Huey
+from huey import Huey, consumer
+
+from velocity.py.runtime.stop_signals import StopRequests
+
+
+class Consumer(consumer.Consumer):  # type: ignore[misc]
+    """A consumer for which a forwarded copy of the graceful signal is not a second request."""
+
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
+        self._stop_requests = StopRequests()
+
+    def _handle_signal(self, signum: int, frame: object) -> None:
+        """Huey's own version installs Python's handler, which a copy could reach at once."""
+        if signum != self._graceful_sig:
+            super()._handle_signal(signum, frame)
+        elif self._stop_requests.add(signum):
+            if self._stop_requests.count > 1:
+                raise KeyboardInterrupt
+            self._restart, self._graceful = self._signal_actions[signum]
+            self._signum = signum
 
 
 class HookedHuey(Huey):  # type: ignore[misc]

@@ -2,21 +2,20 @@
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import threading
-from contextvars import ContextVar
 from typing import Any
 
 from huey.api import TaskLock
 from huey.exceptions import TaskLockedException
 
 import velocity
+from velocity.py.api.queue.outages import TRANSIENT
 from velocity.py.integrations.huey.framework import lock_key
-from velocity.py.integrations.huey.storage import VelocityStorage
+from velocity.py.integrations.huey.storage import VelocityStorage, executing
 
 NAME_MAX = 255  # bytes
-
-executing: ContextVar[Any] = ContextVar("executing", default=None)  # the task
 
 # The locks that this process holds, by Huey's key and the holding thread or greenlet.
 Holders = dict[tuple[str, int], tuple[velocity.Lock, threading.Timer | None]]
@@ -66,7 +65,8 @@ class LeasedLock(TaskLock):  # type: ignore[misc]
 
     def __exit__(self, *_: object) -> None:
         if isinstance(self._app.storage, VelocityStorage):
-            self._release(threading.get_ident())
+            with contextlib.suppress(*TRANSIENT):  # then its lease ends
+                self._release(threading.get_ident())
         else:
             super().clear()
 

@@ -9,22 +9,28 @@ import math
 import re
 import time
 from collections.abc import Callable, Iterable
+from contextvars import ContextVar
 from datetime import datetime, timezone
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any, TypeVar
+from weakref import WeakKeyDictionary
 
 from huey.constants import EmptyData
 from huey.storage import BaseStorage
 
 import velocity
 from velocity.py.api.attempts import Attempts
+from velocity.py.api.queue.outages import FULL, with_resends
 from velocity.py.integrations.databases import database
 from velocity.py.integrations.levels import strong_collection
+from velocity.py.integrations.writes import is_job_of, retry_while_held, store_result
 
 T = TypeVar("T")
 Key = str | bytes
+Write = Callable[[velocity.Transaction], object]
 
 logger = logging.getLogger("huey")
+executing: ContextVar[Any] = ContextVar("executing", default=None)  # the task
 
 # The topics. The body of a task is its message. In the schedule it is {"eta": ..., "message": ...}.
 TASKS, SCHEDULE = "tasks", "schedule"
@@ -73,6 +79,9 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
         super().__init__(name)
         self.lease, self.read_timeout = lease, read_timeout
         self._url, self._max_attempts, self._prefix = url, max_attempts, f"huey_{_portable(name)}"
+        # The results for which a full database had no space. They wait for the acknowledgement of
+        # their task, whose transaction may use the queue's headroom.
+        self._deferred: WeakKeyDictionary[velocity.Job, dict[str, bytes]] = WeakKeyDictionary()
 
     @cached_property
     def db(self) -> velocity.VelocityDB:
@@ -83,9 +92,13 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
     def queue(self) -> velocity.Queue:
         """The queue of the pending, scheduled and running tasks, and of the dead jobs."""
         name = f"{self._prefix}_queue"
-        return self.db.queue(
+        queue = self.db.queue(
             name, lease=self.lease, max_attempts=self._max_attempts, native_types=False
         )
+        # Workers need these, and could not create them once the tasks have filled the database.
+        with contextlib.suppress(*FULL, velocity.PermissionDeniedError, velocity.ReadOnlyError):
+            _ = self._data, self._counters
+        return queue
 
     @cached_property
     def _data(self) -> velocity.Collection:
@@ -94,6 +107,14 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
     @cached_property
     def _counters(self) -> velocity.Collection:
         return self._collection("counters")
+
+    def _lacks_data(self) -> bool:
+        """Return whether the collection of the values is missing, and there is no space for it."""
+        try:
+            _ = self._data
+        except FULL:
+            return True
+        return False
 
     def _collection(self, part: str) -> velocity.Collection:
         return strong_collection(self.db, f"{self._prefix}_{part}")
@@ -112,10 +133,32 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
         else:
             self._commit(lambda tx: tx.enqueue(self.queue, body, **options), replaces)
 
-    def _commit(
-        self, write: Callable[[velocity.Transaction], object], job: velocity.Job | None
-    ) -> None:
+    def _commit(self, write: Write, job: velocity.Job | None) -> None:
         """Commit the writes together with the job's acknowledgement, unless its lease was lost."""
+        if job is None:
+            self._transact(write, None)
+        elif not self._commit_with_results(write, job):
+            # The job prevents a second commit.
+            retry_while_held(job, partial(self._transact, write, job), logger)
+
+    def _commit_with_results(self, write: Write, job: velocity.Job) -> bool:
+        """Return False if no results wait for this job, or if they do not fit."""
+        if (results := self._deferred.pop(job, None)) is None:
+            return False
+
+        def write_all(tx: velocity.Transaction) -> None:
+            for id, value in results.items():
+                tx.put(self._data.name, id, {"value": value})
+            write(tx)
+
+        try:
+            store_result(job, partial(self._transact, write_all, job), logger)
+        except FULL as error:
+            logger.error("The result of task %s is not stored: %s", ", ".join(results), error)
+            return False
+        return True
+
+    def _transact(self, write: Write, job: velocity.Job | None) -> None:
         attempts = Attempts("the commit")
         while attempts.begin():
             try:
@@ -126,9 +169,6 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
                 return
             except velocity.ConflictError:
                 pass
-            except velocity.UnavailableError as error:
-                if job is None or error.outcome != "unknown":  # the job prevents a second commit
-                    raise
             if job is not None and not job.extend():
                 if job.lost:
                     _report_lost(job)
@@ -143,7 +183,7 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
                 tx.put(self._counters.name, key, {"value": 1}, ttl=PERIODIC_TTL)
                 self._enqueue_in(tx, *prepare())
 
-        _resent(self._commit, write, None)
+        with_resends(self._commit, write, None)
 
     def _enqueue_in(self, tx: velocity.Transaction, data: bytes, priority: float | None) -> None:
         tx.enqueue(self.queue, data, topic=TASKS, priority=_priority(priority))
@@ -183,7 +223,10 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
 
     def ack(self, receipt: velocity.Job) -> bool:
         """Remove a reserved task. Return False if its lease was lost."""
-        if not (done := receipt.done()) and receipt.lost:
+        if receipt in self._deferred:
+            self._commit(lambda tx: None, receipt)
+            return not receipt.lost
+        if not (done := retry_while_held(receipt, receipt.done, logger)) and receipt.lost:
             _report_lost(receipt)
         return done
 
@@ -261,7 +304,27 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
 
     def put_data(self, key: Key, value: bytes, is_result: bool = False) -> None:
         """Store a value."""
-        _resent(self._data.put, _id(key), {"value": value})
+        job, id = self._running_job(), _id(key)
+        if is_result and job is not None and job in self._deferred:
+            self._deferred[job][id] = value
+            return
+        try:
+            self._idempotent(lambda: self._data.put(id, {"value": value}))
+        except FULL:
+            if job is None or not is_result:
+                raise
+            self._deferred[job] = {id: value}
+
+    def _running_job(self) -> velocity.Job | None:
+        """Return the job of the caller's task, if that is a task of this storage."""
+        job = getattr(executing.get(), "receipt", None)
+        return job if isinstance(job, velocity.Job) and is_job_of(self.queue, job) else None
+
+    def _idempotent(self, write: Callable[[], T]) -> T:
+        """Make a write that may be repeated. That of a task outlasts an outage."""
+        if (job := self._running_job()) is None:
+            return with_resends(write)
+        return retry_while_held(job, write, logger, excluding=FULL)
 
     def put_if_empty(self, key: Key, value: bytes, ttl: float | None = None) -> bool:
         """Store a value unless the key has one. Return whether it was stored."""
@@ -275,6 +338,8 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
     def peek_many(self, keys: Iterable[Key]) -> dict[Key, bytes]:
         """Return the values of those keys that have one."""
         keys = list(keys)
+        if self._lacks_data():
+            return {}
         found = self._data.get_many([_id(key) for key in keys])
         return {key: each["value"] for key, each in zip(keys, found) if each is not None}
 
@@ -285,7 +350,7 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
 
     def delete_data(self, key: Key) -> bool:
         """Remove a value. Return True if it existed."""
-        return _resent(self._data.delete, _id(key))
+        return self._idempotent(lambda: not self._lacks_data() and self._data.delete(_id(key)))
 
     def has_data_for_key(self, key: Key) -> bool:
         """Return whether the key has a value."""
@@ -365,16 +430,6 @@ def _number(ts: datetime) -> float:
 
 def _id(key: object) -> str:
     return key.decode(errors="backslashreplace") if isinstance(key, bytes) else str(key)
-
-
-def _resent(write: Callable[..., T], *arguments: Any) -> T:
-    """Repeat an idempotent write that a failover has interrupted."""
-    try:
-        return write(*arguments)
-    except velocity.UnavailableError as error:
-        if error.outcome != "unknown":
-            raise
-    return write(*arguments)
 
 
 def _report_lost(job: velocity.Job) -> None:

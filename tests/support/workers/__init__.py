@@ -1,0 +1,1 @@
+"""The same application for each kind of worker, and the processes that run it."""
