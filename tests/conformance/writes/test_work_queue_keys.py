@@ -102,12 +102,13 @@ def test_a_delayed_job_takes_its_place_in_its_key_when_it_is_due(queue):
     assert [job.body, *bodies(queue)] == ["soon", "a"]
 
 
-def test_jobs_that_wait_for_a_retry_occupy_no_slots(queue):
+@pytest.mark.parametrize("verb", ["retry", "release"])
+def test_jobs_that_wait_to_run_again_occupy_no_slots(queue, verb):
     queue.configure(key_limit=2)
     queue.put_many(range(9), key="k")
     for body in range(6):
         job = queue.claim()
-        assert job.body == body and job.retry(HOUR)
+        assert job.body == body and getattr(job, verb)(delay=HOUR)
     assert bodies(queue) == [6, 7] and counted(queue) == {"held": 2, "delayed": 7}
 
 

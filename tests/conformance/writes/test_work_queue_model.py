@@ -126,6 +126,7 @@ class Run:
         ends = {
             **{verb: getattr(job, verb) for verb in ("done", "retry", "fail", "release")},
             "retry later": lambda: job.retry(HOUR),
+            "release later": lambda: job.release(delay=HOUR),
             "shut down": lambda: job.release(keep_position=True),
             "die": lambda: job.extend(INSTANT),
         }
@@ -142,7 +143,7 @@ class Run:
             self.jobs[id] = job.next
         elif verb != "done" and not job.cancelled:
             self.jobs[id] = job
-            job.attempts -= verb in ("release", "shut down")
+            job.attempts -= verb in ("release", "release later", "shut down")
             job.state = "dead" if verb == "fail" or job.attempts >= ATTEMPTS else "ready"
             if job.state == "ready" and verb.endswith("later"):
                 job.state = "delayed"

@@ -45,7 +45,7 @@ _STATES_AFTER = {
     events.RETRY: ["delayed", "ready", "dead"],
     events.FAIL: ["dead"],
     events.RELEASE: ["delayed", "ready"],
-    events.RETURN: ["ready"],
+    events.RETURN: ["delayed", "ready"],  # its key may block it
 }
 
 
