@@ -75,7 +75,7 @@ def test_upgrade_under_load_loses_nothing(tmp_path, leader_first):
                 wait_for_progress()
                 if len(old) == 1:
                     nodes.wait_for_check(name, 3, **dict.fromkeys(old, "unsupported"))
-            eventually(lambda: {protocol_version(nodes, each) for each in nodes.addresses} == {3})
+            eventually(lambda: {protocol_version(nodes, each) for each in nodes.addresses} == {4})
         nodes.wait_until_replicas_agree()
         for name in nodes.addresses:
             assert not ALARM.search(nodes.log(name))
@@ -148,7 +148,7 @@ def test_workers_keep_their_jobs_and_locks_during_an_upgrade_from_0_2(tmp_path, 
                 for holder in traffic.clients:
                     assert not retried(partial(db.lock(holder).acquire, wait=0))
             nodes.wait_until_replicas_agree()
-            eventually(lambda: {protocol_version(nodes, each) for each in nodes.addresses} == {3})
+            eventually(lambda: {protocol_version(nodes, each) for each in nodes.addresses} == {4})
 
             use_queue_rules(queue, receipt)
             traffic.start(sys.executable, upgraded=True)

@@ -8,7 +8,7 @@ import velocity
 from support.waiting import attempts
 from velocity.py.client.fast_path import result_of
 from velocity.py.server import welcome
-from velocity.py.wire.features import OFFERED, REVISIONS, features_of
+from velocity.py.wire.features import OFFERED, QUEUE_DELAYS, QUEUE_EVENTS, REVISIONS, features_of
 from velocity.py.wire.frames import CALL
 from velocity.py.wire.values import decoded_result, encoded
 
@@ -96,3 +96,16 @@ def test_timeout_between_batches_reports_the_progress():
                         assert f"Earlier batches have written {deleted:,} of" in str(error)
                         break
                     timeout *= 2
+
+
+@pytest.mark.parametrize("missing", [{QUEUE_DELAYS}, {QUEUE_DELAYS, QUEUE_EVENTS}], ids=len)
+def test_a_delayed_release_is_not_sent_to_a_server_without_the_feature(monkeypatch, missing):
+    monkeypatch.setattr(welcome, "OFFERED", tuple(set(OFFERED) - missing))
+    with velocity.open() as db, velocity.serve(db, "127.0.0.1:0") as server:
+        with velocity.connect(*server.addresses) as remote:
+            queue = remote.queue("jobs", lease=3600)
+            id = queue.put(1)
+            assert queue.claim().release(delay=3600) and queue.claim() is None
+            job = db["jobs"][id]
+            assert (job["state"], job["attempts"]) == ("delayed", 0)
+            assert job["position"] == job["due"]  # which the core would not have written
