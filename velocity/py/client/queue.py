@@ -97,15 +97,13 @@ class RemoteJobStore(JobStore):
             pass
         return super().take(request)
 
-    def apply(self, event: int, jobs: Targets, duration: int, backoff: int) -> list[bool]:
-        return self._apply_over(self._pool, event, jobs, duration, backoff)
-
     def change_leases(self, event: int, jobs: Targets, duration: int) -> list[bool]:
-        return self._apply_over(self._renewals, event, jobs, duration, 0)
+        return self.apply(event, jobs, duration, 0, is_renewer=True)
 
-    def _apply_over(
-        self, pool: Pool, event: int, jobs: Targets, duration: int, backoff: int
+    def apply(
+        self, event: int, jobs: Targets, duration: int, backoff: int, *, is_renewer: bool = False
     ) -> list[bool]:
+        pool = self._renewals if is_renewer else self._pool
         args = event, jobs, duration, backoff
         feature = QUEUE_DELAYS if is_postponement(event, duration) else QUEUE_EVENTS
         try:

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from velocity._core.errors import VelocityError
+from velocity.py.api.queue.records import Claimed, ClaimRequest
 from velocity.py.api.queue.store import JobStore
 
 if TYPE_CHECKING:
@@ -18,9 +19,9 @@ class StorageJobStore(JobStore):
 
     jobs: StorageCollection
 
-    def claim(self, *args: Any) -> Any:
+    def claim(self, request: ClaimRequest) -> Sequence[Claimed]:
         self._purge()
-        return super().claim(*args)
+        return super().claim(request)
 
     def wait(self, topics: Sequence[str], duration: int) -> int:
         self._purge()

@@ -358,11 +358,12 @@ class Queue(Generic[Body]):
         for _ in range(LATE_CLAIMS_MAX):
             granted = steady_clock()
             token, taken = state.claim(topics, count, length, self._max_attempts)
-            if state.store.has_schedules:
+            store = state.store
+            if store.has_schedules:
                 keep_timer(state)  # a claim cannot notice that the clock has been set back
-            if not taken.jobs or isinstance(state.store, QueueCalls):
+            if not taken.jobs or isinstance(store, QueueCalls):
                 return make_jobs(self, taken, token, granted, renewer)
-            held, began = confirmed(state.store, taken, token, granted)
+            held, began = confirmed(store, taken, token, granted)
             if held.jobs:
                 return make_jobs(self, held, token, began, renewer)
             count = max(1, len(taken.jobs) // 8)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from velocity._core.document import Document
@@ -72,13 +73,14 @@ class Taken(NamedTuple):
         if not request.worker:
             return cls(request.lease, 0, 0, [Claimed(*job) for job in result])
         lease, time_limit, keep, *jobs = result
-        return cls(lease, time_limit, keep, [*map(Claimed._make, jobs)])
+        return tuple.__new__(cls, (lease, time_limit, keep, [*map(_claimed_from_wire, jobs)]))
 
     def to_wire(self) -> list[Any]:
         return [self.lease, self.time_limit, self.keep, *map(list, self.jobs)]
 
 
 NOTHING_TAKEN = Taken(0, 0, 0, ())
+_claimed_from_wire = partial(tuple.__new__, Claimed)  # it runs no Python code, unlike `_make`
 
 
 class Write(NamedTuple):

@@ -22,9 +22,9 @@ from velocity._core.errors import (
     VelocityError,
 )
 from velocity._core.loggers import logger
-from velocity.py.api.backend import Op
 from velocity.py.api.queue.documents import BLOCKED, KEY_INDEX, RESERVED, SETTINGS, SLOT_INDEX
-from velocity.py.api.queue.store import JobStore
+from velocity.py.api.queue.records import Write
+from velocity.py.api.queue.store import JobStore, plain_ops
 from velocity.py.mongodb.client import transactions
 from velocity.py.mongodb.layout import Stored
 from velocity.py.mongodb.queue.survey import Survey
@@ -69,8 +69,8 @@ class Keys:
                 source.documents.delete_one({"_id": lock["_id"]}, session=session)
             if not (ops := self._changes(self._front(key, limit, session), limit)):
                 return False
-            stored = {each.id: each for each in source.read([str(op[2]) for op in ops])}
-            done = writes.evaluate_on(backend, source.definition.entry, stored, ops)
+            stored = {each.id: each for each in source.read([op.id for op in ops])}
+            done = writes.evaluate_on(backend, source.definition.entry, stored, plain_ops(ops))
             return done is not None and commit.write_in(
                 backend._stages, source, done[1][0], session
             )
@@ -118,10 +118,10 @@ class Keys:
         waiting = (job for job in jobs if job["state"] != "held")
         return sorted(waiting, key=_place_by_time if limit > 1 else _strict_place)
 
-    def _changes(self, jobs: Sequence[Stored], limit: int) -> list[Op]:
+    def _changes(self, jobs: Sequence[Stored], limit: int) -> list[Write]:
         """Of the jobs in line, only the first is unblocked, and only if a slot is free."""
         line = self._line(jobs, limit)
-        ops: list[Op] = []
+        ops: list[Write] = []
         for job in line:
             has_turn = job is line[0] and len(jobs) - len(line) < limit
             if has_turn and job["due"] == BLOCKED:
@@ -131,7 +131,8 @@ class Keys:
                 fields = {"state": "delayed", "due": BLOCKED, "position": int(job["due"])}
             else:
                 continue
-            ops.append(("update", self._table.jobs, job["_id"], fields, None, int(job["_v"]["m"])))
+            stamp = int(job["_v"]["m"])
+            ops.append(Write("update", self._table.jobs, job["_id"], fields, None, stamp))
         return ops
 
     def _sweep(self, after: str, limit: int) -> tuple[str, bool]:
