@@ -10,7 +10,8 @@ const char *const job_field_names[JOB_FIELDS] = {
     [JOB_TRACEBACK] = "traceback", [JOB_CANCELLED] = "cancelled", [JOB_NEXT] = "next",
     [JOB_NEXT_EXPIRY] = "next_expiry", [LEASE_JOB] = "job", [SETTING_LEASE] = "lease",
     [SETTING_BACKOFF] = "backoff", [SETTING_TIME_LIMIT] = "time_limit", [SETTING_KEEP] = "keep",
-    [SETTING_KEEP_DEAD] = "keep_dead", [SETTING_KEY_LIMIT] = "key_limit", [JOB_RELEASED] = "released",
+    [SETTING_KEEP_DEAD] = "keep_dead", [SETTING_KEY_LIMIT] = "key_limit",
+    [JOB_RELEASED] = "released",
 };
 _Static_assert(JOB_FIELDS <= 32, "job_view.present has a bit for each field");
 
