@@ -12,6 +12,7 @@ app.conf.update(
     broker_transport="velocity.celery:Transport",
     broker_transport_options={"lease": LEASE},
     task_acks_late="SITE_ACKS_EARLY" not in os.environ,
+    task_reject_on_worker_lost=True,
     worker_proc_alive_timeout=120,  # on a loaded machine
 )
 run = app.task(perform, name="run")
