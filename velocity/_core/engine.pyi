@@ -1614,6 +1614,9 @@ class QueueStateBase:
 
     jobs: Any
     listeners: Any
+    token_range: int
+    def claim_token(self) -> int:
+        """Return a random token. If `token_range` is set, it is one of the 2^32 from there on."""
 
 @final
 class JobWaiter:
@@ -1658,6 +1661,21 @@ class Renewer:
         """For tests: advance the clock on which its leases are renewed and expire."""
     def stop(self) -> None: ...
 
+@final
+class Scoreboard:
+    """The attempts of a worker process, in memory that it shares with its supervisor."""
+
+    def __new__(cls, fd: int, concurrency: int) -> Scoreboard: ...
+    def attempts(self, horizon: float | None = None) -> list[tuple[Any, ...]]:
+        """Return the fields of each attempt. With `horizon`, return only the running ones whose
+        renewal is late, or that are in the last half and the last such seconds of their time limit.
+        """
+    def note_renewal(self, position: int, token: int, end: float) -> None:
+        """Tell the worker that a lease lasts until a time of steady_clock."""
+
+def kill_group_at_end(fd: int) -> None:
+    """Start a thread that kills this process group once a pipe has no writer. It needs no GIL."""
+
 class JobBase:
     """The state of a claimed job."""
 
@@ -1674,6 +1692,13 @@ class JobBase:
     _token: int
     _keep: int
     _length: int
+    _time_limit: int  # in ns; 0: none
+    _is_running: bool  # whether the handler of a worker is
+    def _time_left(self) -> float:
+        """Return the seconds until the time limit."""
+    def _begin_handler(self, scoreboard: Scoreboard | None) -> None: ...
+    def _end_handler(self, has_returned: bool, result: Any) -> bool:
+        """Return whether it has exceeded the time limit."""
     def _begin_lease(self, length: int, granted: float) -> None:
         """Begin a lease of `length` ns that was granted at or after a time of steady_clock."""
     def _has_expired(self) -> bool:

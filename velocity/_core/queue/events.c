@@ -120,6 +120,10 @@ static vel_status change_held(resolver *r, const job_event *event, const job_tar
         job_unclaim(&r->change, job);
     } else if (event->kind < EVENT_CANCEL) {
         if (has_ended) return VEL_OK;
+        if (event->kind == EVENT_EXTEND && event->backoff > 0) {
+            job_set_deadline(&r->change, event->backoff);
+            return VEL_OK;
+        }
         if (event->kind >= EVENT_EXTEND) {
             prolong(r, event, end, has_lease);
             return VEL_OK;

@@ -201,6 +201,10 @@ void lease_set(job_change *x, int64_t end, bool slack) {
     set_int(x, JOB_DUE, plus(end, slack ? LEASE_SLACK : 0));
 }
 
+void job_set_deadline(job_change *x, int64_t limit) {
+    set_int(x, JOB_DEADLINE, plus(x->now, limit));
+}
+
 void lease_create(job_change *x, job_bytes job_id, const job_claim *claim) {
     x->kind = CHANGE_PUT;
     set_word(x, JOB_STATE, "lease");
@@ -225,7 +229,7 @@ int64_t job_hold(job_change *x, const job_view *job, const job_claim *claim, job
     else unset(x, job, JOB_WORKER);
     if (lease_id.size) set_text(x, JOB_LEASE_ID, lease_id);
     else unset(x, job, JOB_LEASE_ID);
-    if (limit) set_int(x, JOB_DEADLINE, plus(x->now, limit));
+    if (limit) job_set_deadline(x, limit);
     else unset(x, job, JOB_DEADLINE);
     return plus(claimed, claims);
 }

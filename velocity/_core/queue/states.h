@@ -28,7 +28,9 @@ typedef struct {
     /* The time to keep a done job, a lease, or a delay. A retry with UNSET backs off. For
      * EVENT_RETURN, unless it is 0: after this many uncounted claims, the lease ends instead. */
     int64_t duration;
-    int64_t backoff;  /* of a retry, unless one is stored */
+    /* Of a retry, unless one is stored. For EVENT_EXTEND, unless it is 0: a new time limit from
+     * now, which the event sets instead of a lease. */
+    int64_t backoff;
     int64_t at, ttl;  /* of a put; 0: none */
 } job_event;
 
@@ -88,6 +90,8 @@ void job_settle(job_change *x, const job_view *job, const job_event *event, job_
 void job_unclaim(job_change *x, const job_view *job);
 /* The new end of a lease that lasts until `end`. */
 int64_t lease_prolonged(const job_view *job, const job_event *event, int64_t end, int64_t now);
+/* Give a held job this much time from now, after which its lease cannot be renewed. */
+void job_set_deadline(job_change *x, int64_t limit);
 /* Set the end of a lease. With `slack`, in a job that has a lease document. */
 void lease_set(job_change *x, int64_t end, bool slack);
 /* Cancel or revive a job whose lease has not ended. The kind stays CHANGE_NONE if it cannot be. */

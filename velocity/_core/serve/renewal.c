@@ -78,6 +78,13 @@ bool renewer_remove(vel_renewer *r, vel_lease *lease) {
     return was_renewed;
 }
 
+void renewer_mirror(vel_renewer *r, vel_lease *lease, int64_t *mirror) {
+    pthread_mutex_lock(&r->lock);
+    lease->mirror = mirror;
+    if (mirror) atomic_set_relaxed(mirror, atomic_get_relaxed(&lease->valid_until));
+    pthread_mutex_unlock(&r->lock);
+}
+
 void renewer_wait_running(vel_renewer *r) {
     pthread_mutex_lock(&r->lock);
     while (!r->running && !r->stopped) pthread_cond_wait(&r->entered, &r->lock);
@@ -174,6 +181,7 @@ void renewer_finish(vel_renewer *r, const uint8_t *held) {
             retry_soon(r, lease);
         } else if (held[i] == TAG_TRUE) {
             atomic_set_relaxed(&lease->valid_until, r->begun + lease->length);
+            if (lease->mirror) atomic_set_relaxed(lease->mirror, r->begun + lease->length);
             postpone(r, lease, r->begun + lease->length / 3);
         } else {
             atomic_set_relaxed(&lease->valid_until, 0);

@@ -21,6 +21,7 @@ typedef struct {
     int64_t token, length;
     int64_t valid_until;  /* atomic: it lasts at least this long; 0: it is lost */
     int64_t is_shared;    /* atomic: another process may settle its job */
+    int64_t *mirror;      /* atomic: also gets valid_until after each renewal; or NULL */
     int64_t renew_at;
     size_t position;      /* in the heap, plus 1; 0: not in it */
     size_t slot;          /* in the batch, likewise */
@@ -68,6 +69,8 @@ void renewer_advance(vel_renewer *r, int64_t ns);
 vel_status renewer_add(vel_renewer *r, vel_lease *lease, int64_t granted);
 /* Idempotent. Returns whether the lease was being renewed. */
 bool renewer_remove(vel_renewer *r, vel_lease *lease);
+/* Set the lease's mirror, and write to it. NULL removes it. */
+void renewer_mirror(vel_renewer *r, vel_lease *lease, int64_t *mirror);
 
 /* Renew leases. Returns false once the renewer is stopped. Returns true if the caller must renew
  * r->copies, close the socket, and call renewer_finish. Without the GIL. */

@@ -15,6 +15,7 @@ from velocity.py.api.queue.settlement import (
     Settlement,
     complete_batch,
     release_all,
+    unclaim,
 )
 from velocity.py.api.queue.slots import Claim, Step, Wake
 from velocity.py.api.queue.worker import LINGER, Worker, is_async
@@ -33,7 +34,7 @@ class TaskWorker(Worker):
         self._steps: dict[asyncio.Task[None], Claim | Job] = {}  # those that may be cancelled
 
     async def run(self, signals: bool) -> None:
-        with self._supervising(signals):
+        with self._managing(signals):
             if self._stop is not None and is_async(self._stop.wait):
                 self._stop_task = asyncio.create_task(self._await_stop())
             try:
@@ -88,15 +89,19 @@ class TaskWorker(Worker):
             if isinstance(step, Job) and step in jobs:
                 runner.cancel()
 
-    def _abandon(self, jobs: set[Job]) -> None:
-        super()._abandon(jobs)
-        self._cancel_jobs(jobs)
+    def _on_lost(self, jobs: list[Job]) -> None:
+        def cancel_handlers() -> None:
+            self._cancel_jobs({job for job in jobs if job._is_running})
+            self._wakeup.set()
+
+        with suppress(RuntimeError):  # the loop is closed
+            self._loop.call_soon_threadsafe(cancel_handlers)
 
     async def _run_steps(self, woken: asyncio.Event, wake: Wake) -> None:
         runner: Any = asyncio.current_task()
         step: Step | None = None
         while not self._has_ended:
-            if step is None and self._should_stop():
+            if step is None and (self._should_stop() or self._slots.is_exhausted):
                 self._wakeup.set()
             step = step or self._slots.take(wake)
             if isinstance(step, Claim):
@@ -122,8 +127,8 @@ class TaskWorker(Worker):
             elif job := await queue.claim(self._topics, wait=wait):
                 jobs = [job._sync]
             self._outage.end()
-            if self._needs_admission(claim, jobs):
-                admit = partial(self._in_thread, self._admit, claim, jobs)
+            if jobs and self._admission.is_needed(jobs):
+                admit = partial(self._in_thread, self._admission.admit, jobs)
                 jobs = []  # a cancellation releases them
                 jobs = await revocable_claim(admit, undo=partial(self._in_thread, release_all))
         except Exception as error:
@@ -138,7 +143,7 @@ class TaskWorker(Worker):
     async def _in_task(
         self, runner: asyncio.Task[None], job: Job, step: Coroutine[None, None, bool]
     ) -> Claim | None:
-        """`step` returns False if it leaves the job for a batch or for the supervisor."""
+        """`step` returns False if it leaves the job for a batch or for the end of `run`."""
         self._steps[runner] = job
         try:
             if await self._loop.create_task(step):
@@ -156,12 +161,25 @@ class TaskWorker(Worker):
         if self._should_stop():
             await self._in_thread(release_all, [held])
             return True
+        if held._time_limit and self._is_too_late(held):
+            await self._in_thread(unclaim, held)
+            return True
         job = self._async_queue._wrap(held)
+        result, error, has_returned = None, None, False
+        held._begin_handler(self._scoreboard)
         try:
             if inspect.isawaitable(result := self._handler(job)):
                 result = await result
-        except (Exception, SystemExit, asyncio.CancelledError) as error:
-            await asyncio.sleep(0)  # if all tasks were cancelled, the supervisor now ends
+            has_returned = True
+        except (Exception, SystemExit, asyncio.CancelledError) as raised:
+            error = raised
+        finally:
+            is_late = held._end_handler(has_returned, result)
+        if is_late:
+            await self._in_thread(self._watchdog.end_late_attempt, held)
+            return True
+        if error is not None:
+            await asyncio.sleep(0)  # if all tasks were cancelled, `run` now ends
             return not self._has_ended and await self._settle(Settlement(held, error=error))
         if self._batch > 1 and self._join_batch(held, result):
             return False

@@ -87,4 +87,5 @@ def connect(
         backend.close()
         raise
     db._suggests_names, db._native_default = True, native_types
+    db._connected_to = addresses, options
     return db

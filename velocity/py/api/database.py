@@ -52,6 +52,7 @@ if TYPE_CHECKING:
     from velocity.py.api.queue.defaults import Body
     from velocity.py.api.queue.lock import Lock
     from velocity.py.api.queue.queue import Queue
+    from velocity.py.api.registry import ConnectOptions
     from velocity.py.api.transaction import Transaction
     from velocity.py.api.typed.collection import TypedCollection
     from velocity.py.backup.create import BackupReport
@@ -108,6 +109,7 @@ class VelocityDB:
     """
 
     _assigned_config: Config | None = None
+    _connected_to: tuple[tuple[str, ...], ConnectOptions] | None = None  # by `connect`
 
     def __init__(
         self,

@@ -9,7 +9,7 @@ from velocity._core.engine import Renewer
 from velocity._core.errors import DatabaseClosedError
 from velocity.py.api.queue import events
 from velocity.py.api.queue.arguments import FOREVER
-from velocity.py.api.queue.events import RENEW, Event, Targets, events_of, is_postponement
+from velocity.py.api.queue.events import RENEW, Event, Targets, events_of, needs_current_rules
 from velocity.py.api.queue.records import Claimed, ClaimRequest, Taken
 from velocity.py.api.queue.store import NO_KEYWORDS, VERBS, JobStore, call_fields
 from velocity.py.api.queue.transitions import NO_RULES, transition
@@ -105,7 +105,7 @@ class RemoteJobStore(JobStore):
     ) -> list[bool]:
         pool = self._renewals if is_renewer else self._pool
         args = event, jobs, duration, backoff
-        feature = QUEUE_DELAYS if is_postponement(event, duration) else QUEUE_EVENTS
+        feature = QUEUE_DELAYS if needs_current_rules(event, duration, backoff) else QUEUE_EVENTS
         try:
             applied: list[bool] = self._write_with(feature, pool, "apply", args, event == RENEW)
             return applied

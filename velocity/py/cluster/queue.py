@@ -144,7 +144,7 @@ class ReplicatedJobStore(RuledJobStore):
         return held.jobs
 
     def apply(self, event: int, jobs: events.Targets, duration: int, backoff: int) -> Any:
-        if not self._proposer.reaches(_version_for(event, duration)):
+        if not self._proposer.reaches(_version_for(event, duration, backoff)):
             return self._legacy.apply(event, jobs, duration, backoff)
         targets = jobs if event == events.RENEW else self._storable(jobs)
         message = self._message("apply", event, targets, duration, backoff)
@@ -180,8 +180,8 @@ class ReplicatedJobStore(RuledJobStore):
                 return fits and _has_work(self.jobs._in_replica(), request.topics)
             case ("renew", _) | ("apply", [events.RENEW, *_]):
                 return True
-            case "apply", [event, jobs, duration, _]:
-                if not self._proposer.supports(_version_for(event, duration)):
+            case "apply", [event, jobs, duration, backoff]:
+                if not self._proposer.supports(_version_for(event, duration, backoff)):
                     return False
             case "change", [id, token, fields, _, _]:
                 jobs = [[id, token, fields]]
@@ -239,9 +239,10 @@ class ReplicatedJobStore(RuledJobStore):
             self.jobs._backend.writes.count += 1
 
 
-def _version_for(event: int, duration: int) -> int:
+def _version_for(event: int, duration: int, backoff: int) -> int:
     """Return the first protocol version whose entries can carry this event."""
-    return CURRENT_RULES_VERSION if events.is_postponement(event, duration) else QUEUE_VERSION
+    is_new = events.needs_current_rules(event, duration, backoff)
+    return CURRENT_RULES_VERSION if is_new else QUEUE_VERSION
 
 
 def _has_work(local: EmbeddedCollection, topics: Sequence[str]) -> bool:

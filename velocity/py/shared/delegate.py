@@ -23,6 +23,7 @@ import sys
 import time
 from dataclasses import fields
 from pathlib import Path
+from typing import Any
 
 from velocity._core.interrupts import reraise_interrupt
 from velocity.py.config.settings import Config
@@ -51,12 +52,15 @@ class CannotDelegate(Exception):
 class Delegate:
     """A process that opens a shared directory. It must be stopped."""
 
-    def __init__(self, config: Config) -> None:
-        """Raises CannotDelegate."""
+    def __init__(self, config: Config, is_supervised: bool = False) -> None:
+        """Raises CannotDelegate. A supervised one survives the kill of this process's group."""
         self._worker = os.getpid()
+        self._outlives_worker = False
         # The worker's pid is only for those who list processes.
-        arguments = str(self._worker), _settings(config), *_import_path()
-        command = [_interpreter(), "-c", _PROGRAM, *arguments]
+        listed = os.getppid() if is_supervised else self._worker
+        settings = json.dumps(owner_settings(config))
+        command = [_interpreter(), "-c", _PROGRAM, str(listed), settings, *_import_path()]
+        group = {"setpgroup": 0} if is_supervised else {}
         self._lifeline: _socket.socket | None = None
         self._child: int | None = None  # the process that this one must reap
         self._was_killed = False  # the last such process
@@ -67,7 +71,12 @@ class Delegate:
                 on_failure.callback(self._socket.close)
                 stdin = os.POSIX_SPAWN_DUP2, theirs.fileno(), 0
                 self._child = posix.posix_spawn(
-                    command[0], command, os.environ, file_actions=[stdin], setsigmask=BLOCKED
+                    command[0],
+                    command,
+                    os.environ,
+                    file_actions=[stdin],
+                    setsigmask=BLOCKED,
+                    **group,
                 )
                 on_failure.pop_all()
         except OSError as error:
@@ -125,9 +134,17 @@ class Delegate:
     def has_exited(self) -> bool:
         return self._reap() and (self._lifeline is None or _receive(self._lifeline) == b"")
 
+    def descriptors(self) -> list[int]:
+        """Return those that another process needs for an `InheritedDelegate`."""
+        return [each.fileno() for each in (self._socket, self._lifeline) if each is not None]
+
+    def leave(self) -> None:
+        """Keep `stop` from ending it, because another process has its descriptors."""
+        self._outlives_worker = True
+
     def stop(self) -> None:
         """Make the delegate release the directory, and wait until it has exited. Idempotent."""
-        if self._worker != os.getpid():
+        if self._worker != os.getpid() or self._outlives_worker:
             return
         shut_down(self._socket.shutdown)
         end = time.monotonic() + EXIT_TIMEOUT
@@ -139,6 +156,17 @@ class Delegate:
         self._socket.close()
         if self._lifeline is not None:
             self._lifeline.close()
+
+
+class InheritedDelegate(Delegate):
+    """The delegate of a supervisor's child, which now also lasts as long as this process."""
+
+    def __init__(self, socket: int, lifeline: int) -> None:
+        self._worker = os.getpid()
+        self._outlives_worker = False
+        self._child = None
+        self._socket = _socket.socket(fileno=socket)
+        self._lifeline = _socket.socket(fileno=lifeline)  # still non-blocking
 
 
 def _receive(socket: _socket.socket) -> bytes | None:
@@ -168,6 +196,8 @@ def _import_path() -> list[str]:
     return path if root in path else [root, *path]
 
 
-def _settings(config: Config) -> str:
+def owner_settings(config: Config) -> dict[str, Any]:
+    """Return the settings that another process needs, in the types of JSON."""
     names = [each.name for each in fields(config) if each.name not in NOT_PASSED]
-    return json.dumps({name: getattr(config, name) for name in names}, default=lambda e: e.value)
+    settings = {name: getattr(config, name) for name in names}
+    return dict(json.loads(json.dumps(settings, default=lambda enum: enum.value)))

@@ -24,9 +24,11 @@ _delegates = is_worker_command(sys.argv)  # a forked child inherits it
 _in_process: weakref.WeakSet[Ownership] = weakref.WeakSet()  # those that have used a Service
 _delegated: weakref.WeakKeyDictionary[Ownership, str] = weakref.WeakKeyDictionary()  # real paths
 _starting: dict[str | None, object] = {}  # by directory: the call that is starting a delegate
+_heirs: list[Callable[[list[int]], None]] = []  # at most one; see `share_delegates`
 _lock = native_lock()
 after_fork(_starting.clear)
 after_fork(_delegated.clear)
+after_fork(_heirs.clear)
 
 
 def delegate_ownership() -> None:
@@ -56,6 +58,19 @@ def delegate_ownership() -> None:
 
 def delegates() -> bool:
     return _delegates
+
+
+def share_delegates(send: Callable[[list[int]], None]) -> None:
+    """Pass the descriptors of each new delegate to a supervisor, so that it survives a crash."""
+    _heirs[:] = [send]
+
+
+def leave_delegates() -> None:
+    """Leave the delegates to the supervisor, whose other children may still use them."""
+    with _lock:
+        for each in _delegated:
+            if each._delegate is not None:
+                each._delegate.leave()
 
 
 @contextlib.contextmanager
@@ -141,7 +156,7 @@ class Ownership:
         if self._delegate is not None and not self._delegate.has_exited():
             return False
         self._stop()
-        delegate, owns = Delegate(config), False
+        delegate, owns = Delegate(config, bool(_heirs)), False
         try:
             opened = delegate.wait_until_open()
             with _lock:
@@ -151,6 +166,8 @@ class Ownership:
                     self._delegate, self._stop = delegate, stop
                     _delegated[self] = os.path.realpath(str(config.data_dir))
                     stop_at_exit(self)
+            if owns and _heirs:
+                _heirs[0](delegate.descriptors())
         finally:
             if not owns:
                 delegate.stop()

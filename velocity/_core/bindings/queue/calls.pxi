@@ -276,6 +276,10 @@ cdef class QueueStateBase:
     cdef public Renewer _renewer
     cdef public str _worker
     cdef public set listeners
+    cdef public int64_t token_range  # see `claim_token`
+
+    cpdef int64_t claim_token(self) except -1:
+        return self.token_range + (new_token() & 0xFFFFFFFF) if self.token_range else new_token()
 
     @cython.final
     cdef QueueCalls calls(self):

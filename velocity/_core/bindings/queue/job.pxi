@@ -11,9 +11,12 @@ cdef class JobBase:
     cdef readonly object _queue, _token, _keep
     cdef readonly QueueStateBase _state
     cdef readonly Renewer _renewer
-    cdef readonly int64_t _length
+    cdef readonly int64_t _length, _time_limit
+    cdef readonly bint _is_running  # whether the handler of a worker is
     cdef int64_t deadline  # of clock_steady_ns, for the time limit; 0: none
     cdef Lease lease       # None for a job from a receipt, which its first holder may be renewing
+    cdef Scoreboard scoreboard
+    cdef score *entry      # in that, while the handler runs; or NULL
 
     @cython.final
     cdef Lease current_lease(self):
@@ -31,13 +34,72 @@ cdef class JobBase:
         lease.begin(self._renewer, self.id, self._token, length, <int64_t>(granted * 1e9))
         with cython.critical_section(self):
             before, self.lease, self._length = self.lease, lease, length
+            if before is not None:
+                before.stop()
+            if self.is_scored():
+                self.score_lease()
         if before is not None:
-            before.stop()
             flag_set(&lease.lease.is_shared, time_get(&before.lease.is_shared))
+
+    @cython.final
+    cdef bint is_overdue(self) noexcept:
+        return 0 < self.deadline <= clock_steady_ns()
+
+    def _time_left(self):
+        return (self.deadline - clock_steady_ns()) / 1e9 if self.deadline else float("inf")
 
     def _has_expired(self):
         cdef Lease lease = self.current_lease()
-        return 0 < self.deadline <= clock_steady_ns() or (lease is not None and lease.has_expired())
+        if self.is_overdue():
+            return True
+        if lease is None or not lease.has_expired():
+            return False
+        cdef bint is_refused = not time_get(&lease.lease.valid_until)
+        with cython.critical_section(self):  # a supervisor may have renewed it
+            return (is_refused or self.entry == NULL
+                    or time_get(&self.entry.kept_until) <= clock_steady_ns())
+
+    # --- the handler of a worker ---
+
+    @cython.final
+    cdef bint is_scored(self) except -1:
+        return self.entry != NULL and self.scoreboard.is_ours()
+
+    @cython.final
+    cdef void score_lease(self) noexcept:
+        self.lease.mirror(&self.entry.renewed_until)
+        flag_set(&self.entry.kept_until, 0)
+        flag_set(&self.entry.lease, self._length)
+
+    def _begin_handler(self, Scoreboard scoreboard):
+        self._is_running = True
+        if scoreboard is None:
+            return
+        cdef score *entry = scoreboard.enter(self.id)
+        if entry == NULL:
+            return
+        with cython.critical_section(self):
+            self.scoreboard, self.entry = scoreboard, entry
+            entry.token, entry.keep = self._token, self._keep
+            entry.time_limit, entry.deadline = self._time_limit, self.deadline
+            self.score_lease()
+            flag_set(&entry.progress, SCORE_RUNNING)
+            seqlock_end(&entry.lock)
+
+    def _end_handler(self, bint has_returned, result):
+        cdef bint is_late = self.is_overdue()
+        cdef bint is_complete = has_returned and not is_late and (result is None or not self._keep)
+        with cython.critical_section(self):
+            self._is_running = False
+            if not is_late:
+                self.deadline = 0
+            if self.is_scored():
+                self.lease.mirror(NULL)
+                self.scoreboard.leave(self.entry, SCORE_SUCCEEDED if is_complete else SCORE_NONE)
+                self.entry = NULL
+            return is_late and self._lost is not False
+
+    # --- settlement ---
 
     def _share_lease(self):
         cdef Lease lease = self.current_lease()
@@ -53,12 +115,14 @@ cdef class JobBase:
         with cython.critical_section(self):
             if self._lost is None or held:  # of two threads that settle it, one succeeds
                 self._lost = not held
+            if held and self.is_scored():
+                flag_set(&self.entry.progress, SCORE_SETTLED)
         JobBase._stop_renewal(self)
         return held
 
     def _settle(self, int event, fields, int64_t duration, int64_t backoff):
-        if self._lost is not None:
-            return False
+        if self._lost is not None or self._is_running and self.is_overdue():
+            return False  # a worker keeps the lease of an overdue job until it ends the attempt
         cdef QueueCalls calls = self._state.calls()
         target = [self.id, self._token, fields]
         try:
@@ -94,6 +158,7 @@ cdef list new_jobs(type kind, queue, QueueStateBase state, keep, list taken, tok
         job = (<constructible *>kind).tp_new(<constructible *>kind, (), NULL)
         job.id, job.topic, job.body, job.priority, job.attempts, job.fence, job.key = taken[i]
         job._queue, job._state, job._token, job._renewer = queue, state, token, renewer
+        job._time_limit = time_limit
         job._length, job._keep = length, taken[2] if keep == UNSET else keep
         if granted:
             JobBase._begin_lease(job, length, granted)

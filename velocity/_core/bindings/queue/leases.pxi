@@ -33,6 +33,7 @@ cdef extern from "serve/renewal.h" nogil:
     void renewer_advance(vel_renewer *r, int64_t ns)
     vel_status renewer_add(vel_renewer *r, vel_lease *lease, int64_t granted)
     bint renewer_remove(vel_renewer *r, vel_lease *lease)
+    void renewer_mirror(vel_renewer *r, vel_lease *lease, int64_t *mirror)
     uint32_t renewer_give_up(vel_renewer *r)
     bint renewer_run(vel_renewer *r, renewal_target *target)
     void renewer_finish(vel_renewer *r, const uint8_t *held)
@@ -148,6 +149,11 @@ cdef class Lease:
         """Return whether it was being renewed."""
         return (self.renewer is not None and self.renewer.generation == fork_generation
                 and renewer_remove(&self.renewer.r, &self.lease))
+
+    cdef void mirror(self, int64_t *end) noexcept:
+        """Have its end copied to this address, now and after each renewal. NULL stops that."""
+        if self.renewer is not None and self.renewer.generation == fork_generation:
+            renewer_mirror(&self.renewer.r, &self.lease, end)
 
     cdef bint has_expired(self) noexcept:
         """Whether a renewal was refused, or none has succeeded within the lease's length."""

@@ -86,7 +86,7 @@ cdef class QueueBase:
                 and (wait is None or (type(wait) is int or type(wait) is float) and wait >= 0)
                 and renew is True and renewer is not None and not state.listeners
                 and not unknown):
-            granted, token = clock_steady_ns() / 1e9, new_token()
+            granted, token = clock_steady_ns() / 1e9, state.claim_token()
             taken = calls.take_new(() if topics is None else (topics,), 1, self._lease,
                                    self._max_attempts, token, state._worker, True)
             if taken is not None and len(taken) > 3:

@@ -27,6 +27,7 @@ class Event(NamedTuple):
             clients of 0.3.0 may send a number of uncounted claims, after which the lease ends
             instead.
         backoff: The first delay of a retry whose duration is UNSET, unless the queue has its own.
+            With EXTEND, unless it is 0: a new time limit from now, instead of a lease.
         fields: A result or an error to store with the job.
     """
 
@@ -59,6 +60,6 @@ def meaning_of_change(fields: Mapping[str, Any] | None, delay: int, ttl: int) ->
     return (EXTEND, delay) if state is None else (RETRY, delay or UNSET)
 
 
-def is_postponement(kind: int, duration: int) -> bool:
-    """Whether this is a release with a delay, which the core of 0.3.0 would ignore."""
-    return kind == RELEASE and duration > 0
+def needs_current_rules(kind: int, duration: int, backoff: int) -> bool:
+    """Whether the core of 0.3.0 would ignore a release's delay or an extension's time limit."""
+    return (kind == RELEASE and duration > 0) or (kind == EXTEND and backoff > 0)

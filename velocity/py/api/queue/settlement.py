@@ -11,10 +11,11 @@ from typing import Any, NoReturn
 from velocity._core.codec import message_decode, message_encode
 from velocity._core.errors import UnavailableError, VelocityError
 from velocity._core.loggers import logger
-from velocity.py.api.queue.arguments import SECOND
-from velocity.py.api.queue.events import DONE, EXTEND, RETURN
+from velocity.py.api.queue.arguments import SECOND, UNSET
+from velocity.py.api.queue.events import DONE, EXTEND, RELEASE, RETRY, RETURN, UNCLAIM
 from velocity.py.api.queue.job import Job, complete_all
 from velocity.py.api.queue.outages import FULL, LeaseRetries, is_transient
+from velocity.py.api.queue.transitions import TIME_ENDED
 
 Results = dict[Job, Any]
 
@@ -110,17 +111,47 @@ def complete_batch(results: Results) -> None:
             _report_lost(job)
 
 
-def release_all(jobs: Iterable[Job]) -> None:
-    """Return jobs to their positions. After an error, they return when their leases end."""
+def _end_attempts(
+    jobs: Iterable[Job], event: int, fields: Any = None, duration: int = 0
+) -> list[Job]:
+    """Make one attempt to take jobs from their handlers, which then see them as lost.
+
+    Return those to which the event has applied. After an error, they return when their leases end.
+    """
     if not (held := [job for job in jobs if job._lost is None]):
-        return
+        return []
+    targets = [[job.id, job._token, fields] for job in held]
+    backoff = int(BACKOFF * SECOND) if event == RETRY else 0
     try:
-        applied = held[0]._state.settle(RETURN, [[job.id, job._token, None] for job in held], 0, 0)
+        applied = held[0]._state.settle(event, targets, duration, backoff)
     except VelocityError as error:
-        return _leave_to_expire(held, error)
+        _leave_to_expire(held, error)
+        return []
     for job, is_applied in zip(held, applied):
-        if job._ended(is_applied):
-            logger.info("released %s", named(job))
+        job._ended(is_applied)
+        job._lost = True
+    return [job for job, is_applied in zip(held, applied) if is_applied]
+
+
+def release_all(jobs: Iterable[Job]) -> None:
+    """Return jobs to their positions, without counting their attempts."""
+    for job in _end_attempts(jobs, RETURN):
+        logger.info("released %s", named(job))
+
+
+def postpone_all(jobs: Iterable[Job], seconds: float) -> None:
+    _end_attempts(jobs, RELEASE, duration=int(seconds * SECOND))
+
+
+def unclaim(job: Job) -> None:
+    """Return a job to its position without counting the attempt, even after its lease."""
+    _end_attempts([job], UNCLAIM)
+
+
+def time_out(job: Job) -> None:
+    """Fail an attempt that has exceeded its time limit."""
+    logger.warning("%s has exceeded its time limit in attempt %d", named(job), job.attempts)
+    _end_attempts([job], RETRY, {"error": TIME_ENDED, "traceback": None}, UNSET)
 
 
 def give_up(results: Results, held: set[Job], failed: set[Job]) -> None:
@@ -134,17 +165,8 @@ def give_up(results: Results, held: set[Job], failed: set[Job]) -> None:
                 complete_batch(results)
         except UnavailableError as error:  # a release would wait for another timeout
             return _leave_to_expire(held, error)
-    _end_leases(failed)
+    _end_attempts(failed, EXTEND)
     release_all(held - failed)
-
-
-def _end_leases(jobs: Iterable[Job]) -> None:
-    if not (held := [job for job in jobs if job._lost is None]):
-        return
-    for job in held:
-        job._ended(False)
-    with suppress(VelocityError):  # they end by themselves
-        held[0]._state.settle(EXTEND, [[job.id, job._token, None] for job in held], 0, 0)
 
 
 def _leave_to_expire(jobs: Iterable[Job], error: VelocityError) -> None:

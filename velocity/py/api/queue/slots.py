@@ -16,7 +16,6 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from velocity.py.api.queue.isolation import Isolation
 from velocity.py.api.queue.job import Job
 from velocity.py.api.queue.settlement import Results, Settlement
 
@@ -25,10 +24,9 @@ from velocity.py.api.queue.settlement import Results, Settlement
 class Claim:
     count: int
     waits: bool  # one claim at a time does, because a wait takes a connection
-    is_isolated: bool
 
 
-NEXT = Claim(1, False, False)  # for a slot that its runner keeps
+NEXT = Claim(1, False)  # for a slot that its runner keeps
 
 Step = Claim | Job | Results | Settlement
 Wake = Callable[[], None]
@@ -40,9 +38,11 @@ class Slots:
     def __init__(self, concurrency: int, batch: int) -> None:
         self.held: set[Job] = set()
         self.abandoned: set[Job] = set()  # lost jobs, which have a runner but no slot
-        self.isolation = Isolation(self.held)
+        self.overdue: set[Job] = set()  # lost jobs that keep their slots, and pause the claims
         self.is_stopping = False
-        self._concurrency, self._batch = concurrency, batch
+        self.concurrency = concurrency
+        self._batch = batch
+        self._makes_claims = True
         self._lock = threading.Lock()
         self._ready: deque[Job | Settlement] = deque()
         self._finished: deque[Job] = deque()
@@ -55,12 +55,23 @@ class Slots:
         self._idle: list[Wake] = []
         self._woken: Wake | None = None  # until it takes a step
 
+    def limit_to(self, job: Job) -> None:
+        """Run a job that is already held, and claim no other."""
+        self._makes_claims = False
+        self.held.add(job)
+        self._ready.append(job)
+
+    @property
+    def is_exhausted(self) -> bool:
+        """Whether the job of `limit_to` has left its slot."""
+        return not (self._makes_claims or self.held)
+
     # --- runners ---
 
     def add_runners(self) -> int:
-        """Return the number of runners that the supervisor must start."""
+        """Return the number of runners that the worker must start."""
         with self._lock:
-            missing = max(0, self._concurrency + len(self.abandoned) - self._runners)
+            missing = max(0, self.concurrency + len(self.abandoned) - self._runners)
             self._runners += missing
             return missing
 
@@ -115,28 +126,29 @@ class Slots:
 
     # --- claims ---
 
+    def _is_paused(self) -> bool:
+        return bool(self.overdue) or not self._makes_claims
+
     def _next_claim(self) -> Claim | None:
-        free = self._concurrency - len(self.held) - self._reserved
-        if free <= 0 or self.is_stopping:
+        free = self.concurrency - len(self.held) - self._reserved
+        if free <= 0 or self.is_stopping or self._is_paused():
             return None
-        if self.isolation.is_ongoing():
-            return None if self._claims or self.isolation.has_suspect() else Claim(1, False, True)
         if free >= self._batch:
             may_begin, free = self._claims < self._claims_max, self._batch
         else:  # it waits for one completion, or else batches would split and never merge
             may_begin = not self._claims and (self._is_claims_turn or not self._results)
-        return Claim(free, not self._is_waiting, False) if may_begin else None
+        return Claim(free, not self._is_waiting) if may_begin else None
 
     def begin_refill(self, results: Results) -> Claim | None:
         """Return a claim for the free slots and for those of a completion that is in progress."""
         with self._lock:
-            count = self._concurrency - len(self.held) - self._reserved
+            count = self.concurrency - len(self.held) - self._reserved
             count += len(self.held.intersection(results))
-            if count <= 0 or self._is_waiting or self.isolation.is_ongoing():
+            if count <= 0 or self._is_waiting or self._is_paused():
                 return None
             self._claims += 1
             self._reserved += (count := min(count, self._batch))
-            return Claim(count, False, False)
+            return Claim(count, False)
 
     def end_claim(self, claim: Claim, jobs: list[Job]) -> Job | None:
         """Return the first job, which is the caller's next step."""
@@ -184,6 +196,7 @@ class Slots:
             if has_succeeded:
                 self.held.difference_update(results)
                 self.abandoned.difference_update(results)
+                self.overdue.difference_update(results)
             else:
                 self._ready += [Settlement(*each) for each in results.items()]
 
@@ -194,21 +207,29 @@ class Slots:
                 self.abandoned.discard(job)
                 return None
             self.held.remove(job)
-            if not may_claim or self._batch > 1 or self._is_waiting or self.isolation.is_ongoing():
+            self.overdue.discard(job)
+            if not may_claim or self._batch > 1 or self._is_waiting or self._is_paused():
                 return None
             self._claims += 1
             self._reserved += 1
             return NEXT
 
-    # --- for the supervisor ---
+    # --- lost jobs ---
 
-    def abandon_lost(self) -> set[Job]:
-        """Free the slots of the lost jobs, and return those."""
+    def running(self) -> list[Job]:
+        """Return the held jobs whose handlers are running."""
         with self._lock:
-            lost = {job for job in self.held if job.lost}
-            self.held -= lost
-            self.abandoned |= lost
-            return lost
+            return [job for job in self.held if job._is_running]
+
+    def abandon(self, jobs: list[Job]) -> None:
+        """Free the slots of jobs whose handlers continue."""
+        with self._lock:
+            self.abandoned |= self.held.intersection(jobs)
+            self.held.difference_update(jobs)
+
+    def mark_overdue(self, jobs: list[Job]) -> None:
+        with self._lock:
+            self.overdue |= self.held.intersection(jobs)
 
     def unsettled(self) -> tuple[Results, set[Job]]:
         """Return the results that are not stored yet, and all held jobs."""

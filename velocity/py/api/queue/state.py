@@ -85,6 +85,7 @@ class QueueState(QueueStateBase):
             self._stop_renewal.detach()
         self._store = self._renewer = self._stop_renewal = None
         self._is_prepared = False
+        self.token_range = 0  # by which a supervisor recognizes the claims of this process
         self._enabled: set[bool] = set()  # the arguments `keys` of require_rules so far
         self._worker = f"{os.uname().nodename[:200]}:{os.getpid()}".encode(
             "ascii", "replace"
@@ -167,7 +168,7 @@ class QueueState(QueueStateBase):
         self, topics: Sequence[str], count: int, lease: int, max_attempts: int
     ) -> tuple[int, Taken]:
         """Return the token and the jobs."""
-        store, token = self.store, new_token()
+        store, token = self.store, self.claim_token()
         request = ClaimRequest(topics, count, lease, max_attempts, token, False, self._worker)
         while True:
             try:

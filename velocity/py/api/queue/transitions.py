@@ -84,6 +84,8 @@ def reject_replacement(job: Fields, rules: Rules) -> Change:
 
 
 def _prolong(job: Fields, event: Event, now: int) -> Change:
+    if event.kind == events.EXTEND and event.backoff > 0:
+        return Change("update", {"deadline": min(now + event.backoff, BLOCKED - 1)})
     end = max(now + event.duration, job["due"] if event.kind == events.RENEW else 0)
     return Change("update", {"due": min(end, job.get("deadline") or end)})
 

@@ -1,7 +1,7 @@
 """The worker of Queue.work, and the part that it shares with the one for asyncio.
 
 A worker has `concurrency` runners, which take their steps from slots.py. The caller of `work` only
-supervises them, so that it can act on a signal while all of them are busy.
+manages them, so that it can act on a signal while all of them are busy.
 """
 
 from __future__ import annotations
@@ -14,14 +14,17 @@ import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import QueryError, QueryTimeoutError, VelocityError
 from velocity._core.limits import Limits
-from velocity._core.loggers import logger
+from velocity._core.loggers import logger, printing_warnings
+from velocity.py.api.queue.admission import Admission
 from velocity.py.api.queue.arguments import SECOND, checked_topics, duration, integer
 from velocity.py.api.queue.job import Job, is_stop_request
+from velocity.py.api.queue.late_claims import LATE_MIN
 from velocity.py.api.queue.outages import Outage, is_transient
 from velocity.py.api.queue.settlement import (
     BATCH_MAX,
@@ -31,11 +34,14 @@ from velocity.py.api.queue.settlement import (
     batched_result,
     complete_batch,
     give_up,
-    named,
     release_all,
+    unclaim,
 )
 from velocity.py.api.queue.slots import NEXT, Claim, Slots, Step
+from velocity.py.api.queue.strays import strays_of
+from velocity.py.api.queue.supervision import Supervision
 from velocity.py.api.queue.timer import Timer
+from velocity.py.api.queue.watchdog import Watchdog
 from velocity.py.runtime.stop_signals import on_stop_signals
 from velocity.py.runtime.wakeup import Wakeup
 
@@ -48,10 +54,22 @@ ABANDONED_MAX = 100  # handlers of lost jobs that may still run, in addition to 
 LINGER = 1.0  # seconds for a claim or a cancelled handler to end, once the worker has stopped
 # The longest sleep in seconds. A signal that another thread receives does not end it.
 SLEEP_MAX = 1.0
+_NEEDS_AIO = (
+    "an async handler or an asyncio.Event requires the queue of a database from velocity.aio"
+)
 
 
 def is_async(handler: object) -> bool:
     return any(map(inspect.iscoroutinefunction, [handler, type(handler).__call__]))
+
+
+def wraps_async(handler: Any) -> bool:
+    """Whether a decorator has wrapped an async function. It may return the coroutine, or run it."""
+    return is_async(inspect.unwrap(handler, stop=is_async))
+
+
+class AsyncHandlerError(QueryError):
+    """The handler of a worker with threads has turned out to be async. No attempt was counted."""
 
 
 def _gains_from_batches(queue: Queue) -> bool:
@@ -67,7 +85,14 @@ class Worker(ABC):
     """Decides when to stop claiming, and when to stop waiting for the running jobs."""
 
     def __init__(
-        self, queue: Queue, handler: Any, topics: Any, concurrency: Any, stop: Any, grace: Any
+        self,
+        queue: Queue,
+        handler: Any,
+        topics: Any,
+        concurrency: Any,
+        stop: Any,
+        grace: Any,
+        supervision: Supervision | None = None,
     ) -> None:
         is_generator = inspect.isgeneratorfunction(handler) or inspect.isasyncgenfunction(handler)
         if is_generator or not callable(handler):
@@ -85,13 +110,26 @@ class Worker(ABC):
         self._batch = min(self._concurrency, BATCH_MAX) if _gains_from_batches(queue) else 1
         self._slots, self._memory_waits = Slots(self._concurrency, self._batch), MemoryWaits()
         self._is_stop_repeated = False
+        self._supervision = supervision or Supervision()
+        self._scoreboard = self._supervision.scoreboard
+        self._strays = strays_of(queue._state)
+        self._admission = Admission(self._slots, self._strays, self._supervision)
+        self._watchdog = Watchdog(self._slots, self._strays, self._supervision.kills_handlers)
         self._has_ended = False
         self._is_graceful = True
         self._failure: BaseException | None = None
 
+    def limit_to(self, job: Job) -> None:
+        """Make `run` end after this job, which is already held, and claim no other."""
+        self._slots.limit_to(job)
+
+    @abstractmethod
+    def _on_lost(self, jobs: list[Job]) -> None:
+        """Act on the loss of running jobs. The watchdog's thread calls this."""
+
     @abstractmethod
     def _wake(self) -> None:
-        """End the supervisor's sleep. Any thread or signal handler may call this."""
+        """End the sleep of `run`. Any thread or signal handler may call this."""
 
     @abstractmethod
     def _start_runner(self) -> None:
@@ -105,7 +143,7 @@ class Worker(ABC):
         """Return the count and the wait. A full database may have memory for only one claim."""
         if claim is NEXT or self._outage.is_ongoing:
             return 1, 0
-        return claim.count, None if claim.waits and not self._slots.isolation.is_ongoing() else 0
+        return claim.count, None if claim.waits else 0
 
     def _delay_after(self, error: BaseException) -> float:
         """Return the pause after a failed claim. A permanent error stops the worker."""
@@ -117,17 +155,11 @@ class Worker(ABC):
         self._request_stop(error)
         return 0
 
-    def _needs_admission(self, claim: Claim, jobs: list[Job]) -> bool:
-        for job in jobs:
-            if job.attempts > 1:
-                return self._concurrency > 1
-        return claim.is_isolated
-
-    def _admit(self, claim: Claim, jobs: list[Job]) -> list[Job]:
-        admitted = self._slots.isolation.admit(jobs, claim.is_isolated)
-        if len(admitted) < len(jobs):
-            self._wake()  # another claim may be waiting
-        return admitted
+    def _is_too_late(self, job: Job) -> bool:
+        """Whether a job with a time limit has used it up while it waited for its handler."""
+        if job._time_limit != self._watchdog.time_limit:
+            self._watchdog.adapt_to(job)
+        return job._time_limit > LATE_MIN * SECOND and job._time_left() <= 0
 
     def _join_batch(self, job: Job, result: Any) -> bool:
         """Leave a job for the next completion. Return False if the caller must settle it."""
@@ -150,29 +182,20 @@ class Worker(ABC):
         finally:
             self._slots.end_completion(results, has_succeeded)
 
-    def _abandon(self, jobs: set[Job]) -> None:
-        for job in jobs:
-            job._stop_renewal()
-            logger.warning(
-                "abandoning the handler of %s, which may run again: its lease or time limit has "
-                "ended",
-                named(job),
-            )
-
     def _adjust_runners(self) -> None:
         abandoned = len(self._slots.abandoned)
         if abandoned > self._concurrency + ABANDONED_MAX:
             problem = f"{abandoned} handlers of lost jobs of {self._queue.name!r} have not returned"
             self._request_stop(QueryTimeoutError(f"{problem}. Restart the worker's process"))
             return
-        if self._slots.isolation.is_ongoing():
-            self._cancel_claims()
         for _ in range(self._slots.add_runners()):
             self._start_runner()
         self._slots.offer()
 
     def _should_stop(self) -> bool:
-        if not self._slots.is_stopping and self._stop is not None and self._stop.is_set():
+        if not self._slots.is_stopping and (
+            self._supervision.is_stopping or (self._stop is not None and self._stop.is_set())
+        ):
             self._request_stop()
         return self._slots.is_stopping
 
@@ -190,33 +213,37 @@ class Worker(ABC):
                 self._request_stop()
 
     @contextmanager
-    def _supervising(self, signals: bool) -> Iterator[None]:
+    def _managing(self, signals: bool) -> Iterator[None]:
         """Enclose the life of the runners. Raises the error that has ended one of them."""
         with ExitStack() as stack:
+            stack.enter_context(printing_warnings())
             if signals:
                 stack.enter_context(on_stop_signals(self._on_signal))
             if self._queue._state.store.has_rules:
                 stack.callback(Timer(self._queue._state).stop)
             if self._stop is not None and not is_async(self._stop.wait):
                 _start_thread("velocity-worker-stop", self._watch_stop)
-            logger.info("working on %r with concurrency %d", self._queue.name, self._concurrency)
+            stack.callback(self._watchdog.stop)
+            _start_thread("velocity-worker-watchdog", partial(self._watchdog.run, self._on_lost))
             yield
         if self._failure is not None:
             raise self._failure
 
     def _sleeps(self) -> Iterator[float]:
-        """Yield the length of each sleep of the supervisor, until the worker has drained."""
+        """Yield the length of each sleep of `run`, until the worker has drained."""
+        name, held = self._queue.name, self._slots.held
+        if not held:
+            logger.info("working on %r with concurrency %d", name, self._concurrency)
         while not self._should_stop():
+            if self._slots.is_exhausted:
+                return
             self._adjust_runners()
             yield SLEEP_MAX
-            self._abandon(self._slots.abandon_lost())
         self._cancel_claims()
-        held = self._slots.held
-        logger.info("stopping work on %r. Running jobs: %d", self._queue.name, len(held))
+        logger.info("stopping work on %r. Running jobs: %d", name, len(held))
         end = time.monotonic() + self._grace
         while held and not self._is_stop_repeated and (left := end - time.monotonic()) > 0:
             yield min(left, SLEEP_MAX)
-            self._abandon(self._slots.abandon_lost())
 
     def _end(self) -> None:
         self._slots.is_stopping = self._has_ended = True
@@ -227,6 +254,11 @@ class Worker(ABC):
         """Settle the remaining jobs. Only a graceful stop returns the attempts that have begun."""
         unstarted = self._slots.take_unstarted()
         results, held = self._slots.unsettled()
+        for job in self._slots.running():
+            self._strays.add(job)
+            if self._is_graceful and self._supervision.releases_jobs:
+                job._share_lease()  # so that the exit does not end it
+                held.discard(job)
         give_up(results, held, set() if self._is_graceful else held.difference(unstarted))
 
 
@@ -236,17 +268,14 @@ class ThreadWorker(Worker):
     def __init__(self, queue: Queue, *arguments: Any) -> None:
         super().__init__(queue, *arguments)
         if is_async(self._handler) or (self._stop is not None and is_async(self._stop.wait)):
-            raise QueryError(
-                "an async handler or an asyncio.Event requires the queue of a database from "
-                "velocity.aio"
-            )
+            raise QueryError(_NEEDS_AIO)
         self._wakeup = Wakeup()
         self._limits, self._stopped = Limits(), threading.Event()
         self._threads: list[threading.Thread] = []
         self._busy: set[threading.Thread] = set()  # with one job, so the end does not wait for them
 
     def run(self, signals: bool) -> None:
-        with self._supervising(signals):
+        with self._managing(signals):
             try:
                 for seconds in self._sleeps():
                     self._wakeup.wait(seconds)
@@ -260,6 +289,9 @@ class ThreadWorker(Worker):
                 for thread in self._threads:
                     if thread not in self._busy:
                         thread.join(max(0, end - time.monotonic()))
+
+    def _on_lost(self, jobs: list[Job]) -> None:
+        self._wake()
 
     def _wake(self) -> None:
         self._wakeup.set()
@@ -296,6 +328,8 @@ class ThreadWorker(Worker):
                 elif self._has_ended:
                     return self._slots.remove_runner(wake)
                 else:
+                    if self._slots.is_exhausted:
+                        self._wake()
                     sleep.acquire()
             except BaseException as error:
                 step = None
@@ -336,8 +370,8 @@ class ThreadWorker(Worker):
             if self._slots.is_stopping:
                 release_all(jobs)
                 jobs = []
-            elif self._needs_admission(claim, jobs):
-                jobs = self._admit(claim, jobs)
+            elif jobs and self._admission.is_needed(jobs):
+                jobs = self._admission.admit(jobs)
         except BaseException as error:
             if limits is self._limits or not isinstance(error, QueryTimeoutError):  # not cancelled
                 self._stopped.wait(self._delay_after(error))
@@ -349,16 +383,30 @@ class ThreadWorker(Worker):
             for each in unstarted:
                 self._slots.free(each)
             return None
+        if job._time_limit and self._is_too_late(job):
+            unclaim(job)
+            return self._slots.free(job)
+        result, error = None, None
+        job._begin_handler(self._scoreboard)
         try:
             if isinstance(result := self._handler(job), CoroutineType):
                 result.close()
+                if wraps_async(self._handler):
+                    raise AsyncHandlerError(_NEEDS_AIO)
                 raise TypeError("the handler returned a coroutine. Define it with `async def`")
-            if self._batch > 1 and not self._has_ended and self._join_batch(job, result):
+        except BaseException as raised:
+            error = raised
+        if job._end_handler(error is None, result):
+            self._watchdog.end_late_attempt(job)
+            return self._slots.free(job)
+        if isinstance(error, AsyncHandlerError):
+            self._request_stop(error)
+            release_all([job])
+            return self._slots.free(job)
+        if self._batch > 1 and error is None and not self._has_ended:
+            if self._join_batch(job, result):
                 return None
-            settlement = Settlement(job, result)
-        except BaseException as error:
-            settlement = Settlement(job, error=error)
-        return self._settle(settlement)
+        return self._settle(Settlement(job, result, error))
 
     def _settle(self, settlement: Settlement) -> Claim | None:
         try:

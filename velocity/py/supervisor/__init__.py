@@ -1,0 +1,1 @@
+"""The processes of `velocity worker`. docs/internals/queue.md describes how they cooperate."""

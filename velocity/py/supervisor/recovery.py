@@ -1,0 +1,98 @@
+"""Settles the jobs of a child that has ended, so that only a guilty one loses its attempt.
+
+A job is guilty of a crash if it ran alone. It is guilty of exceeding its time limit unless that
+would make it dead while others ran beside it, because one of those may have frozen the process.
+Where there is doubt, the jobs are suspects: they stay held, and the caller runs each alone.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Any
+
+from velocity._core.document import Document
+from velocity._core.errors import VelocityError
+from velocity._core.loggers import logger
+from velocity.py.api.queue.arguments import SECOND, UNSET
+from velocity.py.api.queue.events import DONE, RETRY, UNCLAIM
+from velocity.py.api.queue.settlement import BACKOFF, BATCH_MAX
+from velocity.py.api.queue.state import QueueState
+from velocity.py.api.queue.transitions import TIME_ENDED
+from velocity.py.config.values import QUEUE_LEASE
+from velocity.py.supervisor.attempts import Attempt, Ending, Held, Progress
+
+TOKENS = 1 << 32  # in the range of one child
+
+
+def recover(state: QueueState, ending: Ending) -> list[Held]:
+    """Return the suspects. After an error it may be repeated."""
+    succeeded = [each for each in ending.attempts if each.progress == Progress.SUCCEEDED]
+    running = [each for each in ending.attempts if each.progress == Progress.RUNNING]
+    handlers = len(ending.attempts) - len(succeeded)
+    unstarted = _complete(state, succeeded, _other_claims(state, ending, running))
+    late = [each for each in running if each.limit <= ending.time]
+    # The database has ended the attempts of the others, whose leases have run out.
+    active = [each.held for each in running if min(each.limit, each.lease_end) > ending.time]
+    suspects = []
+    for attempt in late:
+        if handlers > 1 and _is_last(state.jobs.get(attempt.id)):
+            suspects.append(attempt.held)
+        else:
+            _fail(state, attempt.held, TIME_ENDED)
+    if ending.crash is None:
+        give_back(state, active + unstarted)
+        return suspects
+    if handlers:
+        give_back(state, unstarted)
+    else:  # a claim or a result may have caused it
+        active = unstarted
+    if len(active) == 1 and handlers <= 1:
+        _fail(state, active[0], ending.crash)
+        return suspects
+    return suspects + active
+
+
+def give_back(state: QueueState, jobs: list[Held]) -> None:
+    """Return jobs to their positions without counting their attempts, even after their leases."""
+    for first in range(0, len(jobs), BATCH_MAX):
+        batch = jobs[first : first + BATCH_MAX]
+        state.settle(UNCLAIM, [[job.id, job.token, None] for job in batch], 0, 0)
+
+
+def _other_claims(state: QueueState, ending: Ending, running: list[Attempt]) -> list[Held]:
+    """Return the jobs that the child has held without a running handler."""
+    if not ending.token_range:
+        return []
+    tokens = {"$gte": ending.token_range, "$lte": ending.token_range + TOKENS - 1}
+    found = state.jobs.find(
+        {"state": "held", "worker": ending.worker, "token": tokens}, fields=["token"]
+    )
+    known = {(each.id, each.token) for each in running}
+    lease = int(QUEUE_LEASE * SECOND)
+    return [
+        Held(job.id, job["token"], lease) for job in found if (job.id, job["token"]) not in known
+    ]
+
+
+def _complete(state: QueueState, succeeded: list[Attempt], held: list[Held]) -> list[Held]:
+    """Complete the held jobs whose handlers have succeeded, and return the others."""
+    keeps = {(each.id, each.token): each.keep for each in succeeded}
+    for job in held:
+        if (keep := keeps.get((job.id, job.token))) is not None:
+            state.settle(DONE, [[job.id, job.token, {"result": None} if keep else None]], keep, 0)
+    return [job for job in held if (job.id, job.token) not in keeps]
+
+
+def _is_last(job: Document | None) -> bool:
+    return job is not None and 0 < job.get("max_attempts", 0) <= job.get("attempts", 0)
+
+
+def _fail(state: QueueState, job: Held, error: str) -> None:
+    logger.warning("job %r of %r has failed: %s", job.id, state.jobs.name, error)
+    fields: dict[str, Any] = {"error": error, "traceback": None}
+    if state.settle(RETRY, [[job.id, job.token, fields]], UNSET, int(BACKOFF * SECOND))[0]:
+        return
+    with suppress(VelocityError):  # its lease has ended first, so only the error is missing
+        state.promote()
+        ended = {"_id": job.id, "token": job.token, "state": {"$in": ["delayed", "ready", "dead"]}}
+        state.jobs.update_where(ended, fields)
