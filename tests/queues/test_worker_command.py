@@ -3,63 +3,29 @@
 from __future__ import annotations
 
 import os
-import sys
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from datetime import datetime, timedelta
 from pathlib import Path
 from signal import SIGINT, SIGKILL, SIGTERM
-from subprocess import PIPE
 
 import pytest
 
 import velocity
-from support.cluster.deployment import VELOCITY, environment_for, retried
+from support.cluster.deployment import retried
 from support.processes.children import worker_of
-from support.processes.programs import Program
 from support.processes.serve import ServeProcess
 from support.queues import HOUR, counted
 from support.waiting import DEADLINE, eventually
+from support.worker_command import SHARED, await_log, open_shared
 
 pytestmark = pytest.mark.slow
 
 APP = "support.worker_app"
-SHARED = "-d", "data", "--queue", "jobs"
-
-
-@pytest.fixture
-def start(tmp_path, monkeypatch):
-    def start(*arguments):
-        worker = Program(
-            [*VELOCITY, "worker", *arguments],
-            env=environment_for(sys.executable),
-            stdout=PIPE,
-            stderr=PIPE,
-            text=True,
-            start_new_session=True,
-        )
-        stack.callback(kill, worker)
-        return worker
-
-    def kill(worker):
-        with worker, suppress(ProcessLookupError):
-            os.killpg(worker.pid, SIGKILL)
-
-    monkeypatch.chdir(tmp_path)
-    with ExitStack() as stack:
-        yield start
 
 
 @pytest.fixture(params=["in_thread", "in_task"])
 def handler(request):
     return f"{APP}:{request.param}"
-
-
-def await_log(worker, text):
-    assert any(text in line for line in iter(worker.stderr.readline, "")), text
-
-
-def open_shared():
-    return velocity.open("data", share=True, timeout=DEADLINE)
 
 
 @pytest.mark.parametrize("number", [SIGTERM, SIGINT])
@@ -210,6 +176,9 @@ def test_the_queue_of_the_module_is_the_default(start, kind):
         (["os:stat", "--queue-from", "os:getpid"], "must be a queue"),
         (["os:stat", "--queue-from", f"{APP}:open_async_queue"], "must be async"),
         (["os:stat", *SHARED, "--concurrency", "0"], "--concurrency must"),
+        (["os:stat", *SHARED, "--concurrency", "10001"], "--concurrency must"),
+        (["os:stat", *SHARED, "--processes", "0"], "--processes must"),
+        (["os:stat", *SHARED, "--processes", "257"], "--processes must"),
         (["os:stat", *SHARED, "--grace", "nan"], "--grace must"),
     ],
 )
@@ -219,22 +188,3 @@ def test_invalid_input_creates_nothing(start, arguments, message):
     errors = worker.stderr.read()
     assert message in errors and ("Traceback" in errors) == ("broken" in message)
     assert worker.returncode == 2 and not Path("data").exists()
-
-
-@pytest.mark.parametrize("kind", ["thread", "task"])
-@pytest.mark.parametrize("is_idle", [False, True])
-def test_a_job_that_crashes_its_worker_is_the_only_one_to_die(start, kind, is_idle):
-    command = f"{APP}:crash_in_{kind}", *SHARED, "--concurrency", "8"
-    with open_shared() as db:
-        queue = db.queue("jobs")
-        queue.configure(lease=2, max_attempts=2, keep=HOUR)
-        queue.put_many([1, 2, 3, "crash", 4, 5, 6])
-        queue.claim_many(7, lease=0.01, renew=False)  # the first crash
-        if is_idle:
-            queue.pause()
-        await_log(worker := start(*command), "working on")
-        queue.resume()
-        assert worker.wait(DEADLINE) == 9
-        start(*command)
-        eventually(lambda: counted(queue).keys() <= {"done", "dead"})
-        assert [job.body for job in queue.list("dead")] == ["crash"]

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import gc
+import subprocess
+import sys
 import threading
 
 import pytest
@@ -104,3 +106,22 @@ def test_a_fork_starts_its_own_timer(tmp_path):
         queue = db.queue("jobs")
         queue.schedule("tick", 0, every=HOUR)
         assert run_in_fork(child) == ""
+
+
+@pytest.mark.parametrize(
+    "setup, copies",
+    [
+        ("", 1),
+        ("import logging; logging.basicConfig()", 1),
+        ("import logging; logging.getLogger('velocity').addHandler(logging.NullHandler())", 0),
+    ],
+)
+def test_a_failure_is_printed_once_unless_the_program_handles_it(setup, copies):
+    program = f"""{setup}
+import threading, velocity
+queue, stop = velocity.open().queue("jobs"), threading.Event()
+queue.put({{}})
+queue.work(lambda job: stop.set() or job.body["missing"], stop=stop)
+"""
+    ended = subprocess.run([sys.executable, "-c", program], capture_output=True, timeout=DEADLINE)
+    assert (ended.returncode, ended.stderr.count(b"KeyError: 'missing'")) == (0, copies)

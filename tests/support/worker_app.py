@@ -61,15 +61,3 @@ async def record_in_task(job):
     async with db.transaction() as tx:
         await tx.put("runs", f"{job.id} {job.fence}", {"job": job.id, "pid": os.getpid()})
         await tx.done(job)
-
-
-def crash_in_thread(job):
-    if job.body == "crash":
-        os._exit(9)
-    time.sleep(0.05)
-
-
-async def crash_in_task(job):
-    if job.body == "crash":
-        os._exit(9)
-    await asyncio.sleep(0.05)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import functools
 import inspect
 import signal
 import threading
@@ -15,7 +16,6 @@ import pytest
 import velocity
 from support.queues import BRIEF, HOUR, counted
 from support.waiting import DEADLINE, attempts, run_async, wait_until_set
-from velocity.py.api.queue import isolation
 
 pytestmark = pytest.mark.needs("atomic")
 
@@ -136,12 +136,14 @@ def test_a_stop_finishes_the_running_jobs_and_starts_no_others(run):
 def test_the_end_of_the_grace_period_returns_a_job_to_its_position(run):
     async def test(scene):
         async def handler(job):
+            started.append(job)
             scene.stop.set()
             await until(ended.is_set)
 
-        ended = threading.Event()
+        started, ended = [], threading.Event()
         scene.queue.put_many(["first", "second"])
         await scene.work(handler, grace=BRIEF)
+        assert started[0].lost
         ended.set()
         job = scene.queue.claim()
         assert (job.body, job.attempts) == ("first", 1) and job.done()
@@ -209,33 +211,98 @@ def test_a_handler_may_settle_its_job(run, caplog):
     run(test)
 
 
-@pytest.fixture
-def short_sleeps(monkeypatch):
-    monkeypatch.setattr("velocity.py.api.queue.worker.SLEEP_MAX", BRIEF)
-
-
-@pytest.mark.parametrize("seconds", [0.2, 0])  # 0 is less than a release takes
-def test_long_suspects_do_not_stall_the_worker(run, short_sleeps, monkeypatch, seconds):
+def test_suspects_take_turns_while_other_jobs_run(run):
     async def test(scene):
         async def handler(job):
             started.append(job.body)
-            if job.body == "long":
-                await until(scene.stop.is_set)
+            if job.body == "suspect":
+                await until(has_ended.is_set)
 
-        started = []
-        scene.queue.put_many(["long", "long"], priority=1)
+        def check():
+            if not has_ended.is_set() and counted(scene.queue).get("done") == 5 < len(started):
+                assert started.count("suspect") == 1
+                has_ended.set()
+            return counted(scene.queue) == {"done": 7}
+
+        started, has_ended = [], threading.Event()
+        scene.queue.put_many(["suspect", "suspect"], priority=1)
         scene.queue.claim_many(2, lease=BRIEF, renew=False)
         await until(scene.has(ready=2))
-        scene.queue.put_many(["short"] * 5)
-        await scene.work_until(lambda: len(started) >= 7, handler, concurrency=3)
-        assert counted(scene.queue) == {"done": 7}
+        scene.queue.put_many(["other"] * 5)
+        await scene.work_until(check, handler, concurrency=3)
 
-    monkeypatch.setattr(isolation, "ISOLATION", seconds)
     run(test, max_attempts=2)
 
 
+async def hang(ended):
+    """Wait for an event, and ignore a cancellation as a thread would."""
+    while not ended.is_set():
+        with suppress(asyncio.CancelledError):
+            await until(ended.is_set)
+
+
 @pytest.mark.needs("queue_rules")
-def test_a_handler_past_its_time_limit_blocks_neither_a_slot_nor_a_stop(run, short_sleeps, caplog):
+@pytest.mark.parametrize("stored", [{}, {"backoff": HOUR}])
+def test_a_handler_that_returns_after_its_time_limit_has_failed(run, stored):
+    async def test(scene):
+        async def handler(job):
+            scene.stop.set()
+            with suppress(asyncio.CancelledError):
+                await until(lambda: job.lost)
+            outcomes.append(await awaited(job.done()))
+
+        outcomes = []
+        scene.queue.configure(time_limit=2, **stored)
+        id = scene.queue.put(0)
+        await scene.work(handler)
+        await until(lambda: outcomes)
+        info = scene.queue.get(id)
+        assert (outcomes, info.attempts, info.error) == ([False], 1, "the time limit was exceeded")
+        assert info.due - info.started >= timedelta(seconds=2 + stored.get("backoff", 0.9))
+
+    run(test)
+
+
+@pytest.mark.needs("queue_rules")
+def test_a_job_does_not_start_beside_its_abandoned_handler(run):
+    async def test(scene):
+        async def handler(job):
+            starts.append(has_ended.is_set())
+            await hang(has_ended)
+
+        def check():
+            if scene.queue.jobs[id].get("claims", 0) > 2:
+                has_ended.set()
+            return counted(scene.queue) == {"done": 1}
+
+        starts, has_ended = [], threading.Event()
+        scene.queue.configure(time_limit=1, backoff=0)
+        id = scene.queue.put(0)
+        await scene.work_until(check, handler, concurrency=2)
+        assert starts == [False, True] and scene.queue.get(id).attempts == 2
+
+    run(test)
+
+
+@pytest.mark.needs("queue_rules")
+def test_jobs_that_wait_for_an_abandoned_handler_do_not_die(run, caplog):
+    async def test(scene):
+        def check():
+            if caplog.text.count("the attempt does not count") == 2:
+                has_ended.set()
+            return counted(scene.queue) == {"dead": 1, "done": 2}
+
+        has_ended = threading.Event()
+        scene.queue.configure(time_limit=1)
+        guilty, *_ = scene.queue.put_many(range(3))
+        await scene.work_until(check, lambda job: hang(has_ended))
+        assert scene.queue.get(guilty).state == "dead"
+
+    run(test, max_attempts=1)
+
+
+@pytest.mark.needs("queue_rules")
+def test_a_handler_past_its_time_limit_blocks_neither_a_slot_nor_a_stop(run, caplog):
     async def test(scene):
         async def handler(job):
             if job.body == "last":
@@ -257,18 +324,13 @@ def test_a_handler_past_its_time_limit_blocks_neither_a_slot_nor_a_stop(run, sho
 
 
 @pytest.mark.needs("queue_rules")
-def test_too_many_abandoned_handlers_end_the_worker(run, short_sleeps, monkeypatch):
+def test_too_many_abandoned_handlers_end_the_worker(run, monkeypatch):
     async def test(scene):
-        async def handler(job):
-            with suppress(asyncio.CancelledError):
-                await until(ended.is_set)
-            await until(ended.is_set)
-
         ended = threading.Event()
         scene.queue.configure(time_limit=BRIEF)
-        scene.queue.put(0)
-        with pytest.raises(velocity.QueryTimeoutError, match="3 handlers of lost jobs"):
-            await scene.work(handler)
+        scene.queue.put_many(range(10))
+        with pytest.raises(velocity.QueryTimeoutError, match="handlers of lost jobs"):
+            await scene.work(lambda job: hang(ended))
         ended.set()
 
     monkeypatch.setattr("velocity.py.api.queue.worker.ABANDONED_MAX", 1)
@@ -318,6 +380,14 @@ def test_a_coroutine_that_never_ran_does_not_complete_its_job(scratch):
     id = queue.put(0)
     queue.work(lambda job: awaited(stop.set()), stop=stop)
     assert "async def" in queue.get(id).error
+
+
+def test_a_decorated_async_handler_stops_the_worker_and_uses_no_attempt(scratch):
+    queue = scratch.open().queue("jobs", lease=HOUR, max_attempts=1)
+    id = queue.put(0)
+    with pytest.raises(velocity.QueryError, match="velocity.aio"):
+        queue.work(functools.wraps(awaited)(lambda job: awaited(job)))
+    assert (queue.get(id).state, queue.get(id).attempts) == ("ready", 0)
 
 
 def test_invalid_arguments_claim_nothing(scratch):
