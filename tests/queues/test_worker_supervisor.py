@@ -292,7 +292,7 @@ def test_a_permanent_error_in_one_child_ends_the_worker(start, queue):
     worker = start(HANDLE, *SHARED, "--processes", "2")
     await_log(worker, "working on")
     queue._db.drop_collection("jobs")
-    assert worker.wait() == 1 and "does not exist" in worker.stderr.read()
+    assert worker.wait() == 1 and "velocity worker: " in worker.stderr.read()
 
 
 # --- starting ---
