@@ -21,7 +21,7 @@ quietly = output=$$($(1) 2>&1) || { printf '%s\n' "$$output" >&2; exit 1; }
 # Container images often set this. Each of the tests' many interpreters would recompile the package.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: build demo cluster-demo sharded-demo colonyos-demo test test-all test-sharded large-copy large-workflow test-workers test-integrations conformance handles crash debug asan tsan oldest newest freethreaded coverage analyze fuzz soak soak-frameworks soak-cluster replacing procedures upgrade simulate bench lint portability docs pins wheel sdist clean
+.PHONY: build demo cluster-demo sharded-demo colonyos-demo test test-all test-sharded large-copy large-workflow test-workers test-integrations conformance handles crash debug asan tsan oldest newest freethreaded coverage analyze fuzz soak soak-frameworks soak-workers soak-cluster replacing procedures upgrade simulate bench lint portability docs pins wheel sdist clean
 
 build: $(VENV)/.base
 	@VELOCITY_BUILD=$(VELOCITY_BUILD) $(PY) setup.py -q build_ext --inplace -j $(JOBS)
@@ -164,6 +164,10 @@ soak: build $(VENV)/.test
 # Restarts and kills gunicorn and each framework's workers for 30 minutes. See docs/internals/testing.md.
 soak-frameworks: build $(VENV)/.test
 	PYTHONPATH=tests $(PY) -m support.sites $(ARGS)
+
+# Deploys `velocity worker` with faulty jobs for 20 minutes. See docs/internals/testing.md.
+soak-workers: build $(VENV)/.test
+	PYTHONPATH=tests $(PY) -m support.worker_soak $(ARGS)
 
 # Runs jobs and locks on a cluster under faults for 30 minutes. See docs/internals/testing.md.
 soak-cluster: build $(VENV)/.test

@@ -12,6 +12,7 @@ from bench.workloads.columns import frames
 from bench.workloads.documents import embedded, snapshots, threads
 from bench.workloads.everyday import importing, pipeline_forms, query_forms, update_forms
 from bench.workloads.processes import failover, read_only, sharing_overhead
+from bench.workloads.queues import workers
 from bench.workloads.storage import backups, commits, footprint, hot_set, space
 
 ARGUMENTS = {
@@ -33,6 +34,7 @@ ARGUMENTS = {
     importing: ["--count", "1000", "--rounds", "1"],
     failover: ["--count", "1000", "--rounds", "1", "--seconds", "0.01"],
     threads: ["--count", "1000", "--rounds", "1"],
+    workers: ["--jobs", "100", "--rounds", "1", "--baseline", str(ROOT)],
 }
 
 

@@ -53,11 +53,11 @@ async def open_async_queue():
 
 def record_in_thread(job):
     with db.transaction() as tx:
-        tx.put("runs", f"{job.id} {job.fence}", {"job": job.id, "pid": os.getpid()})
+        tx.put("runs", f"{job.id} {job.fence}", {"job": job.id, "pid": os.getppid()})
         tx.done(job)
 
 
 async def record_in_task(job):
     async with db.transaction() as tx:
-        await tx.put("runs", f"{job.id} {job.fence}", {"job": job.id, "pid": os.getpid()})
+        await tx.put("runs", f"{job.id} {job.fence}", {"job": job.id, "pid": os.getppid()})
         await tx.done(job)
