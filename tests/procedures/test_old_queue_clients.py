@@ -105,14 +105,14 @@ def test_a_new_client_of_an_old_owner_has_all_but_the_rules(url):
         with velocity.from_url(url, timeout=DEADLINE) as db:
             queue = db.queue("jobs", lease=HOUR, keep=None)
             queue.put_many(range(5))
-            a, b, c, d, _ = queue.claim_many(5)
+            a, b, c, d, e = queue.claim_many(5)
             with db.transaction() as tx:
                 tx.done(a)
             assert queue.done_many([b]) == [True] and c.extend() and c.retry(HOUR) and d.fail()
-            assert queue.revive(d.id) and queue.cancel(c.id)
+            assert queue.revive(d.id) and queue.cancel(c.id) and e.release()
             first, second = queue.claim_many(2)
-            assert second.release() and first.release(keep_position=True)
-            assert queue.claim().release(delay=HOUR) and queue.get(first.id).state == "delayed"
+            assert first.release(keep_position=True) and second.release(delay=HOUR)
+            assert (queue.get(second.id).state, queue.get(second.id).attempts) == ("delayed", 0)
             for rule in (queue.pause, queue.configure, lambda: queue.put(1, key="k")):
                 with pytest.raises(velocity.ConfigError, match="after 0.2.0"):
                     rule()
