@@ -61,6 +61,7 @@ EVENTS = [
     *(Event(events.RELEASE, TOKEN, delay) for delay in (0, SECOND)),
     *(Event(events.RETURN, TOKEN, uncounted) for uncounted in (0, 2)),
     *(Event(kind, TOKEN, n * SECOND) for kind in (events.EXTEND, events.RENEW) for n in (1, 20)),
+    *(Event(events.EXTEND, TOKEN, SECOND, limit) for limit in (SECOND, FOREVER)),
     Event(events.UNCLAIM, TOKEN),
     *(Event(kind, TOKEN + 1) for kind in (events.DONE, events.UNCLAIM)),
     *map(Event, (events.CANCEL, events.CANCEL_RUNNING, events.REVIVE)),

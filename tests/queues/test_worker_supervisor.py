@@ -64,10 +64,10 @@ def test_a_job_and_its_key_wait_until_the_late_handler_is_dead(start, queue, fau
     assert [(run.name, run.survivors) for run in runs()] == [("late", [])] * 2 + [("next", [])]
 
 
-def test_a_time_limit_ends_subprocesses_and_backs_off(start, queue):
+def test_a_time_limit_ends_subprocesses_and_backs_off(start, queue, handler):
     queue.configure(time_limit=2, backoff=HOUR)
     id = queue.put("late spawn hang")
-    start(HANDLE, *SHARED)
+    start(handler, *SHARED)
     eventually(lambda: queue.get(id).state == "delayed")
     info = queue.get(id)
     assert info.error == TIME_ENDED and (info.due - info.started).total_seconds() > HOUR
@@ -87,6 +87,14 @@ def test_jobs_that_another_has_frozen_do_not_die(start, queue):
     queue.put_many(["a once hang", "b once hang", "guilty after:a after:b freeze"])
     start(HANDLE, *SHARED, "--concurrency", "3")
     assert outcomes(queue) == {"guilty": ("dead", 1, TIME_ENDED), **healthy("a", "b")}
+
+
+def test_jobs_that_a_frozen_child_has_not_started_do_not_die(start, queue):
+    queue.configure(time_limit=3, max_attempts=1)
+    names = [f"job{number}" for number in range(30)]
+    queue.put_many(["guilty", *names])
+    start(f"{APP}:freeze_at_once", *SHARED, "--concurrency", "31")
+    assert outcomes(queue) == {"guilty": ("dead", 1, TIME_ENDED), **healthy(*names)}
 
 
 def test_a_full_database_is_drained_despite_hangs_and_crashes(start):
@@ -150,6 +158,18 @@ def test_suspects_of_a_killed_worker_run_alone(start, queue, handler):
     ended = outcomes(queue)
     assert ended.pop("guilty") == ("dead", 2, KILLED) and len(runs()) == 4
     assert {state for state, *_ in ended.values()} == {"done"}
+
+
+def test_a_suspect_is_not_released_when_the_child_that_claimed_it_crashes(start, queue):
+    queue.configure(max_attempts=2)
+    queue.put("suspect gate")
+    queue.claim(lease=0.01, renew=False)
+    start(HANDLE, *SHARED, "--concurrency", "2")
+    first_run("suspect")
+    queue.put("guilty once signal:SIGKILL")
+    eventually(lambda: queue.counts()["held"] == 2 and queue.jobs.count({"error": KILLED}))
+    Path("gate").touch()
+    assert outcomes(queue)["suspect"][:2] == ("done", 2) and len(runs("suspect")) == 1
 
 
 def test_a_crash_does_not_restart_the_owner_of_the_directory(start):
@@ -230,9 +250,9 @@ def test_a_handler_is_killed_when_its_lease_is_lost(start, tmp_path):
 
 
 @pytest.mark.parametrize("fault", ["freeze", "pool", "spawn hang"])
-def test_the_grace_period_ends_a_handler_before_its_job_is_released(start, queue, fault):
+def test_the_grace_period_ends_a_handler_before_its_job_is_released(start, queue, fault, handler):
     id = queue.put(f"stuck {fault}")
-    worker = start(HANDLE, *SHARED, "--grace", "0.1")
+    worker = start(handler, *SHARED, "--grace", "0.1")
     pid = first_run("stuck").pid
     worker.terminate()
     job = queue.claim(wait=DEADLINE)

@@ -89,6 +89,11 @@ async def handle_in_task(job):
     return await asyncio.to_thread(handle, job)
 
 
+async def freeze_at_once(job):
+    if job.body == "guilty":
+        ctypes.PyDLL(None).sleep(HOUR)
+
+
 @functools.wraps(handle_in_task)
 def decorated_async(job):
     return handle_in_task(job)

@@ -1670,6 +1670,10 @@ class Scoreboard:
         """Return the fields of each attempt. With `horizon`, return only the running ones whose
         renewal is late, or that are in the last half and the last such seconds of their time limit.
         """
+    def heartbeat(self, next_in: float) -> None:
+        """Show that the worker's threads can get the GIL, and promise to do so again."""
+    def silence(self) -> float:
+        """Return the seconds for which a heartbeat is overdue."""
     def note_renewal(self, position: int, token: int, end: float) -> None:
         """Tell the worker that a lease lasts until a time of steady_clock."""
 

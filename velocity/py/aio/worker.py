@@ -10,6 +10,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from velocity.py.aio.claims import revocable_claim
+from velocity.py.aio.job_threads import job_calls, outlast_job_calls
 from velocity.py.api.queue.job import Job, is_stop_request
 from velocity.py.api.queue.settlement import (
     Settlement,
@@ -167,12 +168,16 @@ class TaskWorker(Worker):
         job = self._async_queue._wrap(held)
         result, error, has_returned = None, None, False
         held._begin_handler(self._scoreboard)
+        job_calls.set(set())
         try:
             if inspect.isawaitable(result := self._handler(job)):
                 result = await result
             has_returned = True
-        except (Exception, SystemExit, asyncio.CancelledError) as raised:
+        except (Exception, SystemExit) as raised:
             error = raised
+        except asyncio.CancelledError as raised:
+            error = raised
+            await outlast_job_calls()
         finally:
             is_late = held._end_handler(has_returned, result)
         if is_late:

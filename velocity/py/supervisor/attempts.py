@@ -47,19 +47,27 @@ class Attempt(NamedTuple):
         return self.deadline or math.inf
 
 
+class Claimant(NamedTuple):
+    """Identifies the claims of one child, including those that are not on its scoreboard."""
+
+    worker: str  # as stored in their jobs
+    token_range: int  # the first of their tokens
+    handed_over: list[Held]  # the suspects that it has given to the supervisor
+
+
 class Ending(NamedTuple):
     """What a child has left behind."""
 
     attempts: list[Attempt]
     time: float  # of steady_clock
     crash: str | None  # how the process has ended, unless that was intended
-    worker: str  # the field `worker` of its claims
-    token_range: int  # the first of their tokens; 0 if it has settled all but the running ones
+    claimant: Claimant | None  # None if it has settled all but the running jobs
 
     @classmethod
     def from_json(cls, fields: list[Any]) -> Ending:
-        attempts, *others = fields
-        return cls([Attempt(*each) for each in attempts], *others)
+        attempts, time, crash, (worker, token_range, handed_over) = fields
+        claimant = Claimant(worker, token_range, [Held(*each) for each in handed_over])
+        return cls([Attempt(*each) for each in attempts], time, crash, claimant)
 
 
 def attempts_on(scoreboard: Scoreboard, horizon: float | None = None) -> list[Attempt]:

@@ -15,7 +15,7 @@ from velocity._core.engine import Scoreboard
 from velocity._core.waiting import steady_clock
 from velocity.py.api.queue.admission import CRASHED
 from velocity.py.platform.temporary import temporary_directory
-from velocity.py.supervisor.attempts import Ending, Progress, attempts_on
+from velocity.py.supervisor.attempts import Claimant, Ending, Held, Progress, attempts_on
 from velocity.py.supervisor.channel import Channel, Message
 from velocity.py.supervisor.orders import Report, Role
 
@@ -33,6 +33,7 @@ class Child:
     def __init__(self, module: str, role: Role, concurrency: int, lifeline: int) -> None:
         self.role = role
         self.report: Report | None = None
+        self.handed_over: list[Held] = []
         self.had_company = False  # whether another child has run during its start
         self.is_retired = False  # whether it was asked to stop while the worker continues
         self.finished_at = math.inf  # when it has announced its exit
@@ -57,6 +58,11 @@ class Child:
     @property
     def is_finished(self) -> bool:
         return self.finished_at < math.inf
+
+    @property
+    def claimant(self) -> Claimant | None:
+        report = self.report
+        return report and Claimant(report.worker, report.token_range, self.handed_over)
 
     def status(self) -> int | None:
         """Return its exit code, the negated number of its signal, or None while it runs."""
@@ -94,9 +100,19 @@ class Child:
             attempts_on(self.scoreboard),
             steady_clock(),
             None if is_intended else f"{CRASHED} {how_it_ended(status)}",
-            self.report.worker,
-            0 if self.is_finished else self.report.token_range,
+            None if self.is_finished else self.claimant,
         )
+
+
+def reap_adopted(children: list[Child]) -> None:
+    """As process 1 of a container, reap the orphans that have ended, such as those of a kill."""
+    if sys.platform != "linux" or os.getpid() != 1:
+        return
+    with suppress(ChildProcessError):
+        while ended := os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT):
+            if any(child.pid == ended.si_pid for child in children):
+                return
+            os.waitpid(ended.si_pid, 0)
 
 
 def how_it_ended(status: int) -> str:

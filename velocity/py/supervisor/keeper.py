@@ -8,10 +8,9 @@ from __future__ import annotations
 
 import threading
 from collections import deque
-from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import dataclass
 
-from velocity._core.engine import Scoreboard
 from velocity._core.errors import VelocityError
 from velocity._core.loggers import logger
 from velocity._core.waiting import steady_clock
@@ -23,18 +22,30 @@ from velocity.py.api.queue.state import QueueState
 from velocity.py.api.queue.time_limits import NOTICE, grant_overtime, move_deadline
 from velocity.py.config.values import QUEUE_LEASE
 from velocity.py.runtime.wakeup import Wakeup
-from velocity.py.supervisor.attempts import Attempt, Ending, Held, attempts_on
-from velocity.py.supervisor.recovery import give_back, recover
+from velocity.py.supervisor.attempts import Attempt, Ending, Held, Progress, attempts_on
+from velocity.py.supervisor.child import Child
+from velocity.py.supervisor.recovery import give_back, recover, unrecorded_claims
 
 INTERVAL = 0.1  # seconds between two rounds
+SILENCE = 0.2  # seconds without a due heartbeat after which a child counts as frozen
+CLOSE_TIMEOUT = 15.0  # seconds for the last round
+
+
+@dataclass
+class _Unrecorded:
+    """The jobs that a frozen child has claimed but not started, or finished but not settled."""
+
+    jobs: list[Held]
+    renew_at: float
 
 
 class Keeper:
     """Its methods are for the supervisor's main thread, and never wait for the database."""
 
-    def __init__(self, state: QueueState, scoreboards: Callable[[], list[Scoreboard]]) -> None:
+    def __init__(self, state: QueueState, children: list[Child]) -> None:
         self._state = state
-        self._scoreboards = scoreboards
+        self._children = children  # which the main thread changes
+        self._frozen: dict[Child, _Unrecorded] = {}
         self._endings: deque[Ending] = deque()  # until they are settled
         self._arriving: deque[Held] = deque()  # suspects whose time limits still run
         self._suspects: dict[Held, float] = {}  # in the order of their turns: when to renew each
@@ -83,7 +94,7 @@ class Keeper:
         self._holds_suspects = False
         self._is_closed = True
         self._wakeup.set()
-        self._thread.join()  # the database's timeout limits its calls
+        self._thread.join(CLOSE_TIMEOUT)
 
     def _run(self) -> None:
         is_last = False
@@ -92,6 +103,7 @@ class Keeper:
             is_last = self._is_closed
             try:
                 self._keep_running_jobs()
+                self._keep_unrecorded_jobs()
                 self._settle_endings()
                 self._keep_suspects()
             except VelocityError as error:
@@ -104,9 +116,9 @@ class Keeper:
 
     def _keep_running_jobs(self) -> None:
         urgent = {
-            attempt.held: (attempt, scoreboard)
-            for scoreboard in self._scoreboards()
-            for attempt in attempts_on(scoreboard, NOTICE)
+            attempt.held: (attempt, child.scoreboard)
+            for child in self._children.copy()
+            for attempt in attempts_on(child.scoreboard, NOTICE)
         }
         self._in_overtime.intersection_update(urgent)
         self._refused.intersection_update(urgent)
@@ -124,6 +136,27 @@ class Keeper:
                 scoreboard.note_renewal(attempt.position, job.token, now + job.lease / SECOND)
             else:
                 self._refused.add(job)
+
+    def _keep_unrecorded_jobs(self) -> None:
+        frozen = [each for each in self._children.copy() if each.scoreboard.silence() > SILENCE]
+        self._frozen = {child: self._frozen[child] for child in frozen if child in self._frozen}
+        for child in frozen:
+            if child not in self._frozen:
+                self._frozen[child] = _Unrecorded(self._find_unrecorded(child), 0.0)
+            held, now = self._frozen[child], steady_clock()
+            if held.jobs and held.renew_at <= now:
+                self._renew(held.jobs)
+                held.renew_at = now + held.jobs[0].lease / SECOND / 3
+
+    def _find_unrecorded(self, child: Child) -> list[Held]:
+        """Also remove their deadlines. If the child thaws, it enforces their time limits."""
+        attempts = attempts_on(child.scoreboard)
+        running = [each for each in attempts if each.progress == Progress.RUNNING]
+        jobs = unrecorded_claims(self._state, child.claimant, running) if child.claimant else []
+        if any(each.deadline for each in attempts):
+            for job in jobs:
+                move_deadline(self._state, *job, FOREVER)
+        return jobs
 
     def _renew(self, jobs: list[Held]) -> list[bool]:
         held: list[bool] = []

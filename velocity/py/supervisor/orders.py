@@ -20,7 +20,7 @@ class Report(NamedTuple):
     queue: str
     location: Location | None
     is_volatile: bool  # whether a kill would lose the database
-    worker: str  # these two as in `Ending`
+    worker: str  # these two as in `Claimant`
     token_range: int
 
 

@@ -19,7 +19,7 @@ from velocity.py.api.queue.settlement import BACKOFF, BATCH_MAX
 from velocity.py.api.queue.state import QueueState
 from velocity.py.api.queue.transitions import TIME_ENDED
 from velocity.py.config.values import QUEUE_LEASE
-from velocity.py.supervisor.attempts import Attempt, Ending, Held, Progress
+from velocity.py.supervisor.attempts import Attempt, Claimant, Ending, Held, Progress
 
 TOKENS = 1 << 32  # in the range of one child
 
@@ -29,7 +29,8 @@ def recover(state: QueueState, ending: Ending) -> list[Held]:
     succeeded = [each for each in ending.attempts if each.progress == Progress.SUCCEEDED]
     running = [each for each in ending.attempts if each.progress == Progress.RUNNING]
     handlers = len(ending.attempts) - len(succeeded)
-    unstarted = _complete(state, succeeded, _other_claims(state, ending, running))
+    others = unrecorded_claims(state, ending.claimant, running) if ending.claimant else []
+    unstarted = _complete(state, succeeded, others)
     late = [each for each in running if each.limit <= ending.time]
     # The database has ended the attempts of the others, whose leases have run out.
     active = [each.held for each in running if min(each.limit, each.lease_end) > ending.time]
@@ -59,19 +60,14 @@ def give_back(state: QueueState, jobs: list[Held]) -> None:
         state.settle(UNCLAIM, [[job.id, job.token, None] for job in batch], 0, 0)
 
 
-def _other_claims(state: QueueState, ending: Ending, running: list[Attempt]) -> list[Held]:
-    """Return the jobs that the child has held without a running handler."""
-    if not ending.token_range:
-        return []
-    tokens = {"$gte": ending.token_range, "$lte": ending.token_range + TOKENS - 1}
-    found = state.jobs.find(
-        {"state": "held", "worker": ending.worker, "token": tokens}, fields=["token"]
-    )
-    known = {(each.id, each.token) for each in running}
-    lease = int(QUEUE_LEASE * SECOND)
-    return [
-        Held(job.id, job["token"], lease) for job in found if (job.id, job["token"]) not in known
-    ]
+def unrecorded_claims(state: QueueState, claimant: Claimant, running: list[Attempt]) -> list[Held]:
+    """Return the jobs that a child holds without a running handler."""
+    tokens = {"$gte": claimant.token_range, "$lte": claimant.token_range + TOKENS - 1}
+    claims = {"state": "held", "worker": claimant.worker, "token": tokens}
+    known = {(each.id, each.token) for each in (*running, *claimant.handed_over)}
+    lease = running[0].lease if running else int(QUEUE_LEASE * SECOND)
+    found = [Held(job.id, job["token"], lease) for job in state.jobs.find(claims, fields=["token"])]
+    return [job for job in found if (job.id, job.token) not in known]
 
 
 def _complete(state: QueueState, succeeded: list[Attempt], held: list[Held]) -> list[Held]:

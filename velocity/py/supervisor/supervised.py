@@ -47,7 +47,10 @@ class Supervised(Supervision):
         pass
 
     def __exit__(self, *_: object) -> None:
-        """Announce the exit, which is otherwise a crash. The database must still be open."""
+        """Announce the exit, which is otherwise a crash. The database must still be open.
+
+        Blocks may be nested.
+        """
         if os.getpid() == self._pid:
             leave_delegates()
             self._channel.send({"kind": FINISHED})

@@ -18,7 +18,7 @@ from velocity.py.shared.delegate import InheritedDelegate
 from velocity.py.shared.ownership import delegate_ownership
 from velocity.py.supervisor.attempts import Attempt, Ending, Held, attempts_on
 from velocity.py.supervisor.channel import DELEGATE, FINISHED, NEXT, READY, SUSPECT, Message
-from velocity.py.supervisor.child import Child, how_it_ended
+from velocity.py.supervisor.child import Child, how_it_ended, reap_adopted
 from velocity.py.supervisor.keeper import Keeper
 from velocity.py.supervisor.location import open_location
 from velocity.py.supervisor.orders import Orders, Report, Role
@@ -27,6 +27,7 @@ from velocity.py.supervisor.signals import forwarding_signals
 INTERVAL = 0.1  # seconds between two checks of the children
 EXIT_INTERVAL = 0.005  # the same while one of them is ending
 WIND_DOWN = 2.0  # seconds from a time limit or from the end of the grace period until the kill
+EXIT_TIMEOUT = 60.0  # seconds for the exit handlers and the threads of a child that has finished
 IDLE_CRASH_PAUSE = 1.0  # seconds before a child is replaced that has crashed without a job
 RECOVERY_TIMEOUT = 60.0  # seconds for a last child to start, and to release the jobs of the others
 
@@ -85,6 +86,7 @@ class Supervisor:
             for child in list(self._children):
                 if (status := child.status()) is not None:
                     self._remove(child, status)
+            reap_adopted(self._children)
             if not self._is_stopping:
                 self._start_missing()
 
@@ -111,10 +113,15 @@ class Supervisor:
             Role.WORK: self._plan.processes,
         }
         for role, count in wanted.items():
-            for _ in range(count - sum(child.role is role for child in self._children)):
+            for _ in range(count - self._count(role)):
                 if self._is_exclusive and (self._children or self._is_recovering()):
                     return
                 self._start(role)
+
+    def _count(self, role: Role) -> int:
+        """A regular child that has finished is not replaced, because its exit ends the worker."""
+        children = [child for child in self._children if child.role is role]
+        return sum(role is Role.WORK or not child.is_finished for child in children)
 
     def _is_recovering(self) -> bool:
         return self._keeper is not None and self._keeper.is_recovering
@@ -153,7 +160,7 @@ class Supervisor:
                     break
                 time.sleep(outage.delay_after(error))
             else:
-                keeper = Keeper(queue._state, lambda: [each.scoreboard for each in self._children])
+                keeper = Keeper(queue._state, self._children)
                 self._resources.callback(keeper.close)
                 return keeper
         return None
@@ -182,7 +189,7 @@ class Supervisor:
         if kind == READY:
             self._on_ready(child, Report(*message["report"]))
         elif kind == FINISHED:
-            child.finished_at = steady_clock()
+            child.finished_at = min(child.finished_at, steady_clock())
         elif kind == DELEGATE:
             for ended in [each for each in self._delegates if each.has_exited()]:
                 self._delegates.remove(ended)
@@ -190,7 +197,8 @@ class Supervisor:
             descriptors = child.channel.descriptors
             self._delegates.append(InheritedDelegate(descriptors.popleft(), descriptors.popleft()))
         elif kind == SUSPECT and keeper is not None:
-            keeper.add_suspect(Held(*message["job"]))
+            child.handed_over.append(job := Held(*message["job"]))
+            keeper.add_suspect(job)
         elif kind == NEXT and keeper is not None:
             child.send({"job": keeper.next_suspect()})
 
@@ -201,19 +209,19 @@ class Supervisor:
         if child.is_killed:
             return EXIT_INTERVAL
         now = steady_clock()
-        due = dict(self._reasons_to_kill(child, now))
+        due = dict(self._reasons_to_kill(child))
         time_left = min(due, default=math.inf) - now
         if time_left <= 0:
             logger.warning("killing process %d: %s", child.pid, due[min(due)])
             child.kill()
         return time_left if child.is_connected and time_left > 0 else EXIT_INTERVAL
 
-    def _reasons_to_kill(self, child: Child, now: float) -> list[tuple[float, str]]:
+    def _reasons_to_kill(self, child: Child) -> list[tuple[float, str]]:
         """Return each with the time from which it applies."""
-        stop = min(self._give_up_at, child.finished_at) + WIND_DOWN
-        reasons = []
-        if stop <= now and (not child.is_finished or child.has_handlers()):
-            reasons.append((stop, "it has not stopped in time"))
+        reasons = [(self._give_up_at + WIND_DOWN, "it has not stopped in time")]
+        if child.is_finished:
+            patience = WIND_DOWN if child.has_handlers() else EXIT_TIMEOUT
+            reasons.append((child.finished_at + patience, "it has not exited in time"))
         if child.report is not None and not child.report.is_volatile:
             for attempt in attempts_on(child.scoreboard, INTERVAL):
                 job = f"job {attempt.id!r} of {child.report.queue!r}"
@@ -254,7 +262,7 @@ class Supervisor:
     def _settle(self, ending: Ending) -> None:
         if self._keeper is not None:
             self._keeper.recover(ending)
-        elif ending.token_range and not (self._report and self._report.is_volatile):
+        elif ending.claimant and not (self._report and self._report.is_volatile):
             self._endings.append(ending)  # a child that has finished has released its jobs
 
     def _on_failed_start(self, child: Child, status: int) -> None:

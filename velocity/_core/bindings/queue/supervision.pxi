@@ -45,6 +45,7 @@ cdef class Scoreboard:
     """The attempts of a worker process, in memory that it shares with its supervisor."""
 
     cdef score *entries
+    cdef int64_t *next_heartbeat  # after the entries; 0: none is expected
     cdef Py_ssize_t size
     cdef object free  # positions, oldest first, so that a finished attempt stays visible for long
     cdef uint64_t generation
@@ -52,16 +53,19 @@ cdef class Scoreboard:
     def __cinit__(self, int fd, Py_ssize_t concurrency):
         self.size, self.generation = 2 * concurrency, fork_generation
         self.free = deque(range(self.size))
-        os.ftruncate(fd, self.size * sizeof(score))
-        cdef void *memory = mmap(NULL, self.size * sizeof(score), PROT_READ | PROT_WRITE,
-                                 MAP_SHARED, fd, 0)
+        os.ftruncate(fd, self.byte_size())
+        cdef void *memory = mmap(NULL, self.byte_size(), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0)
         if memory == MAP_FAILED:
             raise MemoryError
         self.entries = <score *>memory
+        self.next_heartbeat = <int64_t *>(self.entries + self.size)
 
     def __dealloc__(self):
         if self.entries != NULL:
-            munmap(self.entries, self.size * sizeof(score))
+            munmap(self.entries, self.byte_size())
+
+    cdef size_t byte_size(self) noexcept:
+        return self.size * sizeof(score) + sizeof(int64_t)
 
     cdef bint is_ours(self) except -1:
         """False in a fork of the worker, which must not write to it."""
@@ -111,6 +115,13 @@ cdef class Scoreboard:
             if seqlock_validate(&entry.lock, seen):
                 found.append(attempt)
         return found
+
+    def heartbeat(self, double next_in):
+        flag_set(self.next_heartbeat, clock_steady_ns() + <int64_t>(next_in * 1e9))
+
+    def silence(self):
+        cdef int64_t due = time_get(self.next_heartbeat)
+        return max(clock_steady_ns() - due, 0) / 1e9 if due else 0.0
 
     def note_renewal(self, Py_ssize_t position, int64_t token, double end):
         if 0 <= position < self.size and self.entries[position].token == token:

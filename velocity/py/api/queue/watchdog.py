@@ -16,6 +16,7 @@ from velocity.py.api.queue.arguments import SECOND
 from velocity.py.api.queue.settlement import named, time_out, unclaim
 from velocity.py.api.queue.slots import Slots
 from velocity.py.api.queue.strays import Strays
+from velocity.py.api.queue.supervision import Supervision
 from velocity.py.api.queue.time_limits import NOTICE, grant_overtime
 from velocity.py.runtime.wakeup import Wakeup
 
@@ -28,11 +29,11 @@ SLEEP_MIN, SLEEP_MAX = 0.02, 1.0  # seconds between two checks
 class Watchdog:
     """Thread-safe, except that one thread calls `run`."""
 
-    def __init__(self, slots: Slots, strays: Strays, is_supervised: bool) -> None:
+    def __init__(self, slots: Slots, strays: Strays, supervision: Supervision) -> None:
         self.time_limit = 0  # of the latest job, in ns
         self._slots = slots
         self._strays = strays
-        self._is_supervised = is_supervised
+        self._supervision = supervision
         self._in_overtime: set[Job] = set()
         self._wakeup = Wakeup()
         self._is_stopped = False
@@ -48,9 +49,15 @@ class Watchdog:
             self._strays.forget_returned()
             running = [job for job in self._slots.running() if not job._is_settled]
             if lost := [job for job in running if job.lost and job not in self._slots.overdue]:
-                (self._slots.mark_overdue if self._is_supervised else self._abandon)(lost)
+                if self._supervision.kills_handlers:
+                    self._slots.mark_overdue(lost)
+                else:
+                    self._abandon(lost)
                 on_lost(lost)
-            self._wakeup.wait(max(self._prepare_deadlines(running), SLEEP_MIN))
+            sleep = max(self._prepare_deadlines(running), SLEEP_MIN)
+            if (scoreboard := self._supervision.scoreboard) is not None:
+                scoreboard.heartbeat(sleep)
+            self._wakeup.wait(sleep)
 
     def stop(self) -> None:
         self._is_stopped = True

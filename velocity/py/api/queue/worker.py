@@ -114,7 +114,7 @@ class Worker(ABC):
         self._scoreboard = self._supervision.scoreboard
         self._strays = strays_of(queue._state)
         self._admission = Admission(self._slots, self._strays, self._supervision)
-        self._watchdog = Watchdog(self._slots, self._strays, self._supervision.kills_handlers)
+        self._watchdog = Watchdog(self._slots, self._strays, self._supervision)
         self._has_ended = False
         self._is_graceful = True
         self._failure: BaseException | None = None

@@ -108,7 +108,7 @@ class _Handlers:
     async def _run_in_tasks(self, queue: Any) -> None:
         from velocity.py.aio.worker import TaskWorker
 
-        with self._workers(TaskWorker, queue, queue._sync) as workers:
+        with self._supervised, self._workers(TaskWorker, queue, queue._sync) as workers:
             for worker in workers:
                 await worker.run(signals=True)
 
@@ -200,9 +200,11 @@ async def _with_async_queue(
     import asyncio
 
     from velocity.py.aio.database import AsyncVelocityDB
+    from velocity.py.aio.job_threads import JobExecutor
     from velocity.py.aio.queue import AsyncQueue
     from velocity.py.runtime.runner import Runner
 
+    asyncio.get_running_loop().set_default_executor(JobExecutor(thread_name_prefix="asyncio"))
     outage = Outage("open the queue")
     while is_async(source):
         try:
