@@ -18,6 +18,7 @@ from bench.harness.rounds import Rounds, in_rounds, verify
 from bench.harness.tables import counted, latency_cell, quotient, table, throughput_cell
 
 BASELINE = "5e9a881e"  # release 0.3.0, whose worker has no supervisor
+EXIT_TIMEOUT = 60  # seconds
 # A job without a body ends a block. Its handler reports the jobs that are left, and puts the next.
 TASKS = """
 import os, sys, velocity
@@ -31,7 +32,9 @@ def handle(job):
         return
     queue.pause()
     print(queue.counts()["ready"], flush=True)
-    jobs, steps = map(int, sys.stdin.readline().split())
+    if not (line := sys.stdin.readline()):
+        return os.kill(os.getpid(), 15)
+    jobs, steps = map(int, line.split())
     queue.put_many([steps] * jobs + [None])
     print("filled", flush=True)
     sys.stdin.readline()
@@ -75,6 +78,7 @@ def worker(
     ) as process:
         verify("jobs before the first block", read_line(process), "0")
         yield process
+        process.communicate(timeout=EXIT_TIMEOUT)  # the end of its input stops it
 
 
 def block(process: subprocess.Popen[str], jobs: int, steps: int, clock: Callable[[], int]) -> float:
