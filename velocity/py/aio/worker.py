@@ -166,7 +166,8 @@ class TaskWorker(Worker):
             await self._in_thread(unclaim, held)
             return True
         job = self._async_queue._wrap(held)
-        result, error, has_returned = None, None, False
+        error: BaseException | None = None
+        result, has_returned = None, False
         held._begin_handler(self._scoreboard)
         job_calls.set(set())
         try:

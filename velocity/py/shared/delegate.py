@@ -60,7 +60,7 @@ class Delegate:
         listed = os.getppid() if is_supervised else self._worker
         settings = json.dumps(owner_settings(config))
         command = [_interpreter(), "-c", _PROGRAM, str(listed), settings, *_import_path()]
-        group = {"setpgroup": 0} if is_supervised else {}
+        group: dict[str, Any] = {"setpgroup": 0} if is_supervised else {}
         self._lifeline: _socket.socket | None = None
         self._child: int | None = None  # the process that this one must reap
         self._was_killed = False  # the last such process

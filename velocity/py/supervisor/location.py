@@ -26,7 +26,7 @@ def location_of(db: VelocityDB) -> Location | None:
     if db._connected_to is None:
         return None
     addresses, options = db._connected_to
-    location = {"addresses": addresses, "tls": None}
+    location: Location = {"addresses": addresses, "tls": None}
     if (tls := options.tls) is not None:
         files = [os.fspath(each) for each in (tls.ca, tls.cert, tls.key)]
         location["tls"] = [*files, tls.check_hostname]

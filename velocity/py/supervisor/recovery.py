@@ -64,7 +64,8 @@ def unrecorded_claims(state: QueueState, claimant: Claimant, running: list[Attem
     """Return the jobs that a child holds without a running handler."""
     tokens = {"$gte": claimant.token_range, "$lte": claimant.token_range + TOKENS - 1}
     claims = {"state": "held", "worker": claimant.worker, "token": tokens}
-    known = {(each.id, each.token) for each in (*running, *claimant.handed_over)}
+    recorded = [attempt.held for attempt in running] + claimant.handed_over
+    known = {(job.id, job.token) for job in recorded}
     lease = running[0].lease if running else int(QUEUE_LEASE * SECOND)
     found = [Held(job.id, job["token"], lease) for job in state.jobs.find(claims, fields=["token"])]
     return [job for job in found if (job.id, job.token) not in known]
