@@ -81,5 +81,5 @@ def test_sigterm_to_the_main_process_lets_a_job_and_its_program_finish(unit, tmp
         with open_once_read(tmp_path / "mail") as mail:
             worker.terminate()
             mail.write("sent")
-        assert worker.wait() == 0
+        assert worker.wait(DEADLINE) == 0
         assert emails.get(id).result == "sent"

@@ -14,7 +14,7 @@ import velocity
 from support.faulty_app import is_alive, runs
 from support.processes.serve import ServeProcess
 from support.queues import HOUR, LARGE, counted
-from support.waiting import DEADLINE, eventually
+from support.waiting import DEADLINE, eventually, waitpid
 from support.worker_command import SHARED, await_log, open_shared
 
 pytestmark = pytest.mark.slow
@@ -147,7 +147,7 @@ def test_others_run_at_full_concurrency_beside_a_suspect_and_a_stop_releases_the
     worker.terminate()
     eventually(lambda: counted(queue) == {"done": 3, "held": 1, "ready": 2})
     Path("gate").touch()
-    assert worker.wait() == 0 and [job.attempts for job in queue.list("ready")] == [0, 0]
+    assert worker.wait(DEADLINE) == 0 and [job.attempts for job in queue.list("ready")] == [0, 0]
 
 
 def test_suspects_of_a_killed_worker_run_alone(start, queue, handler):
@@ -181,7 +181,7 @@ def test_a_crash_does_not_restart_the_owner_of_the_directory(start):
         queue.put_many(["guilty exit:3", "next"])
         assert outcomes(queue)["next"][0] == "done" and db.owner == owner
     worker.terminate()
-    assert worker.wait() == 0
+    assert worker.wait(DEADLINE) == 0
     velocity.open("data").close()
 
 
@@ -193,7 +193,7 @@ def test_an_unshared_database_survives_its_handlers(start, fault, error):
         queue.put_many(["a once hang", f"guilty after:a {fault}"])
         queue.put("last signal:SIGTERM", priority=-1)
     worker = start(HANDLE, "--queue-from", f"{APP}:unshared", "--concurrency", "2")
-    assert worker.wait() == 0
+    assert worker.wait(DEADLINE) == 0
     with velocity.open("data") as db:
         assert outcomes(db.queue("jobs")) == {"guilty": ("dead", 1, error), **healthy("a", "last")}
 
@@ -256,7 +256,7 @@ def test_the_grace_period_ends_a_handler_before_its_job_is_released(start, queue
     pid = first_run("stuck").pid
     worker.terminate()
     job = queue.claim(wait=DEADLINE)
-    assert not is_alive(pid) and (job.id, job.attempts) == (id, 1) and worker.wait() == 0
+    assert not is_alive(pid) and (job.id, job.attempts) == (id, 1) and worker.wait(DEADLINE) == 0
     eventually(lambda: not any(is_alive(run.pid) for run in runs()))
 
 
@@ -266,7 +266,7 @@ def test_a_frozen_job_of_an_unshared_database_is_released(start):
     worker = start(HANDLE, "--queue-from", f"{APP}:unshared", "--grace", "0.1")
     first_run("stuck")
     worker.terminate()
-    assert worker.wait() == 0 and len(runs()) == 1
+    assert worker.wait(DEADLINE) == 0 and len(runs()) == 1
     with velocity.open("data") as db, db.queue("jobs").claim() as job:
         assert job.attempts == 1
 
@@ -292,7 +292,7 @@ def test_a_signal_to_every_process_is_one_request(start, queue, number):
     await_log(worker, "stopping")
     await_log(worker, "stopping")
     Path("gate").touch()
-    assert worker.wait() == 0 and counted(queue) == {"done": 2, "ready": 1}
+    assert worker.wait(DEADLINE) == 0 and counted(queue) == {"done": 2, "ready": 1}
 
 
 def test_other_signals_reach_the_children(start, queue):
@@ -301,7 +301,7 @@ def test_other_signals_reach_the_children(start, queue):
     worker.send_signal(SIGUSR1)
     eventually(Path("signalled").exists)
     worker.send_signal(SIGTSTP)
-    eventually(lambda: os.waitpid(worker.pid, os.WUNTRACED | os.WNOHANG)[0])
+    assert os.WIFSTOPPED(waitpid(worker.pid, os.WUNTRACED)[1])
     id = queue.put("later")
     assert queue.wait(id, 0.5) is None
     worker.send_signal(SIGCONT)
@@ -312,7 +312,7 @@ def test_a_permanent_error_in_one_child_ends_the_worker(start, queue):
     worker = start(HANDLE, *SHARED, "--processes", "2")
     await_log(worker, "working on")
     queue._db.drop_collection("jobs")
-    assert worker.wait() == 1 and "velocity worker: " in worker.stderr.read()
+    assert worker.wait(DEADLINE) == 1 and "velocity worker: " in worker.stderr.read()
 
 
 # --- starting ---

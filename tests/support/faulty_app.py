@@ -20,6 +20,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 import velocity
+from support.processes.programs import Program
+from support.waiting import DEADLINE, run_async
 
 HOUR = 3600
 
@@ -39,7 +41,8 @@ def runs(name=None):
 
 def is_alive(pid):
     """A zombie is not."""
-    found = subprocess.run(["ps", "-o", "stat=", "-p", str(pid)], capture_output=True, text=True)
+    command = ["ps", "-o", "stat=", "-p", str(pid)]
+    found = subprocess.run(command, capture_output=True, text=True, timeout=DEADLINE)
     return found.stdout.strip()[:1] not in ("", "Z")
 
 
@@ -73,7 +76,7 @@ def handle(job):
         elif step == "pool":
             ThreadPoolExecutor(1).submit(time.sleep, HOUR).result(HOUR)
         elif step == "spawn":
-            sleeper = subprocess.Popen([sys.executable, "-c", f"import time; time.sleep({HOUR})"])
+            sleeper = Program([sys.executable, "-c", f"import time; time.sleep({HOUR})"])
             _record("sleeper", job, sleeper.pid)
         elif step == "exit":
             os._exit(int(argument))
@@ -101,7 +104,7 @@ def decorated_async(job):
 
 @functools.wraps(handle_in_task)
 def decorated_sync(job):
-    return asyncio.run(handle_in_task(job))
+    return run_async(handle_in_task(job))
 
 
 def unshared():

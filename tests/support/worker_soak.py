@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import argparse
 import ctypes
+import itertools
 import json
 import os
 import random
@@ -21,6 +22,7 @@ from pathlib import Path
 
 import velocity
 from support.cluster.deployment import VELOCITY, environment_for
+from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually
 
 FAULTS = "sleep", "spin", "freeze", "subprocess", "segfault", "exit", "out_of_memory", "kill"
@@ -48,7 +50,7 @@ def handle(job):
         case "sleep":
             time.sleep(3600)
         case "spin":
-            while True:
+            for _ in itertools.count():
                 pass
         case "freeze":
             ctypes.PyDLL(None).sleep(3600)
@@ -73,7 +75,7 @@ def start_worker(root, log):
     options = f"--processes 2 --concurrency 4 --grace {GRACE} --log-level warning".split()
     command = [*VELOCITY, "worker", f"{app}:handle", "--queue-from", f"{app}:open_queue", *options]
     environment = environment_for(sys.executable)
-    return subprocess.Popen(command, cwd=root, env=environment, stdout=log, stderr=log)
+    return Program(command, cwd=root, env=environment, stdout=log, stderr=log)
 
 
 def processes_in(root):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
+import sys
 import tempfile
 
 from velocity._core.errors import StorageError
@@ -27,3 +28,11 @@ def temporary_directory() -> str:
 def temporary_sqlite_name() -> str:
     """Return the name of a private SQLite database, which is removed even after a kill."""
     return ":memory:" if temporary_directory() == MEMORY else ""
+
+
+def anonymous_file() -> int:
+    """Return the descriptor of an empty file without a name, in memory if that is possible."""
+    if sys.platform == "linux" and hasattr(os, "memfd_create"):
+        return os.memfd_create("velocity")
+    with tempfile.TemporaryFile(dir=temporary_directory()) as file:
+        return os.dup(file.fileno())

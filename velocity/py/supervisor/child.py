@@ -8,13 +8,12 @@ import signal
 import socket
 import subprocess
 import sys
-import tempfile
 from contextlib import suppress
 
 from velocity._core.engine import Scoreboard
 from velocity._core.waiting import steady_clock
 from velocity.py.api.queue.admission import CRASHED
-from velocity.py.platform.temporary import temporary_directory
+from velocity.py.platform.temporary import anonymous_file
 from velocity.py.supervisor.attempts import Claimant, Ending, Held, Progress, attempts_on
 from velocity.py.supervisor.channel import Channel, Message
 from velocity.py.supervisor.orders import Report, Role
@@ -41,7 +40,7 @@ class Child:
         self.is_connected = True
         ours, theirs = socket.socketpair()
         self.channel = Channel(ours.detach(), SEND_TIMEOUT)
-        with theirs, open(_shared_file(), "rb", buffering=0) as memory:
+        with theirs, open(anonymous_file(), "rb", buffering=0) as memory:
             self.scoreboard = Scoreboard(memory.fileno(), concurrency)
             descriptors = theirs.fileno(), lifeline, memory.fileno()
             for each in descriptors:
@@ -104,17 +103,6 @@ class Child:
         )
 
 
-def reap_adopted(children: list[Child]) -> None:
-    """As process 1 of a container, reap the orphans that have ended, such as those of a kill."""
-    if sys.platform != "linux" or os.getpid() != 1:
-        return
-    with suppress(ChildProcessError):
-        while ended := os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT):
-            if any(child.pid == ended.si_pid for child in children):
-                return
-            os.waitpid(ended.si_pid, 0)
-
-
 def how_it_ended(status: int) -> str:
     if status >= 0:
         return f"exited with code {status}"
@@ -128,11 +116,3 @@ def _interpreter() -> list[str]:
     options = subprocess._args_from_interpreter_flags()  # type: ignore[attr-defined]
     is_unbuffered = getattr(sys.stdout, "write_through", False)
     return [sys.executable, *options, *(["-u"] if is_unbuffered else [])]
-
-
-def _shared_file() -> int:
-    """Return an empty file without a name. Where it is not on a disk, a full one is harmless."""
-    if sys.platform == "linux" and hasattr(os, "memfd_create"):
-        return os.memfd_create("velocity-scoreboard")
-    with tempfile.TemporaryFile(dir=temporary_directory()) as file:
-        return os.dup(file.fileno())

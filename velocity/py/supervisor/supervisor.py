@@ -14,11 +14,12 @@ from velocity._core.errors import ConfigError, VelocityError
 from velocity._core.loggers import logger
 from velocity._core.waiting import steady_clock
 from velocity.py.api.queue.outages import Outage, is_transient
+from velocity.py.platform.process import reap_adopted
 from velocity.py.shared.delegate import InheritedDelegate
 from velocity.py.shared.ownership import delegate_ownership
 from velocity.py.supervisor.attempts import Attempt, Ending, Held, attempts_on
 from velocity.py.supervisor.channel import DELEGATE, FINISHED, NEXT, READY, SUSPECT, Message
-from velocity.py.supervisor.child import Child, how_it_ended, reap_adopted
+from velocity.py.supervisor.child import Child, how_it_ended
 from velocity.py.supervisor.keeper import Keeper
 from velocity.py.supervisor.location import open_location
 from velocity.py.supervisor.orders import Orders, Report, Role
@@ -86,7 +87,7 @@ class Supervisor:
             for child in list(self._children):
                 if (status := child.status()) is not None:
                     self._remove(child, status)
-            reap_adopted(self._children)
+            reap_adopted([child.pid for child in self._children])
             if not self._is_stopping:
                 self._start_missing()
 
