@@ -11,6 +11,7 @@ from signal import SIGCONT, SIGINT, SIGKILL, SIGSTOP, SIGTERM, SIGTSTP, SIGUSR1
 import pytest
 
 import velocity
+from support.cluster.clusters import Cluster
 from support.faulty_app import is_alive, runs
 from support.processes.serve import ServeProcess
 from support.queues import HOUR, LARGE, counted
@@ -82,11 +83,19 @@ def test_an_async_handler_is_cancelled_in_its_process(start, queue):
     assert len({run.pid for run in runs()}) == 1
 
 
-def test_jobs_that_another_has_frozen_do_not_die(start, queue):
-    queue.configure(time_limit=3, max_attempts=1)
+def test_a_time_limit_ends_a_handler_that_has_settled_its_job(start, queue):
+    queue.configure(time_limit=2)
+    queue.put_many(["late done hang", "next"])
+    start(HANDLE, *SHARED)
+    assert outcomes(queue) == healthy("late", "next") and not first_run("next").survivors
+
+
+@pytest.mark.parametrize("attempts", [1, 2])
+def test_jobs_that_another_has_frozen_lose_no_attempt(start, queue, attempts):
+    queue.configure(time_limit=3, max_attempts=attempts)
     queue.put_many(["a once hang", "b once hang", "guilty after:a after:b freeze"])
     start(HANDLE, *SHARED, "--concurrency", "3")
-    assert outcomes(queue) == {"guilty": ("dead", 1, TIME_ENDED), **healthy("a", "b")}
+    assert outcomes(queue) == {"guilty": ("dead", attempts, TIME_ENDED), **healthy("a", "b")}
 
 
 def test_jobs_that_a_frozen_child_has_not_started_do_not_die(start, queue):
@@ -124,6 +133,15 @@ def test_only_the_job_that_crashes_dies(start, queue, handler, fault, error):
     assert outcomes(queue) == {"guilty": ("dead", 2, error), **healthy("a", "b")}
     assert len(runs("a")) == 2 and runs("a")[1].fence > runs("a")[0].fence
     assert len(runs("guilty")) == 3
+
+
+def test_suspects_run_on_a_cluster(start, tmp_path):
+    with Cluster(tmp_path, timeout=DEADLINE) as cluster:
+        queue = cluster.nodes["n1"].queue("jobs")
+        queue.configure(lease=HOUR, keep=HOUR, max_attempts=1)
+        queue.put_many(["a once hang", "guilty after:a signal:SIGKILL"])
+        start(HANDLE, "--connect", cluster.addresses["n2"], "--queue", "jobs", "--concurrency", "2")
+        assert outcomes(queue) == {"guilty": ("dead", 1, KILLED), **healthy("a")}
 
 
 def test_a_job_that_crashes_alone_runs_once(start, queue):
@@ -295,6 +313,13 @@ def test_a_signal_to_every_process_is_one_request(start, queue, number):
     assert worker.wait(DEADLINE) == 0 and counted(queue) == {"done": 2, "ready": 1}
 
 
+@pytest.mark.parametrize("step", ["terminate", "fork"])
+def test_a_fork_of_a_handler_ends_by_an_immediate_signal_or_by_its_exit(start, queue, step):
+    queue.put(f"parent {step}")
+    start(HANDLE, *SHARED)
+    assert outcomes(queue) == healthy("parent")
+
+
 def test_other_signals_reach_the_children(start, queue):
     worker = start(HANDLE, "--queue-from", f"{APP}:with_signal_handler")
     await_log(worker, "working on")
@@ -316,6 +341,28 @@ def test_a_permanent_error_in_one_child_ends_the_worker(start, queue):
 
 
 # --- starting ---
+
+
+def test_a_replacement_that_is_killed_at_its_start_is_replaced_but_not_forever(start, queue):
+    Path("kills").touch()
+    worker = start(HANDLE, "--queue-from", f"{APP}:killed_at_start")
+    await_log(worker, "working on")
+    queue.configure(max_attempts=1)
+    Path("kills").write_bytes(bytes(1))
+    queue.put_many(["guilty signal:SIGKILL", "next"])
+    assert outcomes(queue) == {"guilty": ("dead", 1, KILLED), **healthy("next")}
+    Path("kills").write_bytes(bytes(100))
+    queue.put("again signal:SIGKILL")
+    assert worker.wait(DEADLINE) == 128 + SIGKILL and len(Path("kills").read_bytes()) == 100 - 6
+
+
+def test_a_relative_address_is_that_of_the_child(start):
+    Path("app").mkdir()
+    with velocity.open() as db, velocity.serve(db, "unix:app/socket"):
+        db.queue("jobs").configure(keep=HOUR)
+        id = db.queue("jobs").put("only")
+        start(HANDLE, "--queue-from", f"{APP}:in_another_directory")
+        assert db.queue("jobs").wait(id, DEADLINE).state == "done"
 
 
 @pytest.mark.parametrize("source", ["unshared", "in_memory"])

@@ -9,6 +9,7 @@ import asyncio
 import ctypes
 import functools
 import json
+import multiprocessing
 import os
 import signal
 import socket
@@ -21,7 +22,7 @@ from typing import NamedTuple
 
 import velocity
 from support.processes.programs import Program
-from support.waiting import DEADLINE, run_async
+from support.waiting import DEADLINE, run_async, waitpid
 
 HOUR = 3600
 
@@ -78,6 +79,18 @@ def handle(job):
         elif step == "spawn":
             sleeper = Program([sys.executable, "-c", f"import time; time.sleep({HOUR})"])
             _record("sleeper", job, sleeper.pid)
+        elif step == "done":
+            job.done()
+        elif step == "terminate":
+            for _ in range(20):
+                fork = multiprocessing.get_context("fork").Process(target=time.sleep, args=[HOUR])
+                fork.start()
+                fork.terminate()
+                fork.join(HOUR)
+        elif step == "fork":
+            if not (pid := os.fork()):
+                sys.exit(3)
+            assert os.waitstatus_to_exitcode(waitpid(pid)[1]) == 3
         elif step == "exit":
             os._exit(int(argument))
         elif step == "signal":
@@ -129,3 +142,16 @@ def with_port():
 def with_signal_handler():
     signal.signal(signal.SIGUSR1, lambda *_: Path("signalled").touch())
     return velocity.open("data", share=True).queue("jobs")
+
+
+def killed_at_start():
+    """The file "kills" has a byte for each start that is to fail."""
+    if kills := Path("kills").read_bytes():
+        Path("kills").write_bytes(kills[1:])
+        os.kill(os.getpid(), signal.SIGKILL)
+    return velocity.open("data", share=True).queue("jobs")
+
+
+def in_another_directory():
+    os.chdir("app")
+    return velocity.connect("unix:socket").queue("jobs")

@@ -1667,8 +1667,8 @@ class Scoreboard:
 
     def __new__(cls, fd: int, concurrency: int) -> Scoreboard: ...
     def attempts(self, horizon: float | None = None) -> list[tuple[Any, ...]]:
-        """Return the fields of each attempt. With `horizon`, return only the running ones whose
-        renewal is late, or that are in the last half and the last such seconds of their time limit.
+        """Return the fields of each attempt. With `horizon`, return only those whose renewal is
+        late, or whose handlers are in the last half and the last such seconds of their time limit.
         """
     def heartbeat(self, next_in: float) -> None:
         """Show that the worker's threads can get the GIL, and promise to do so again."""

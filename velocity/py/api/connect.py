@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import os
+from dataclasses import replace
+
 from velocity._core.errors import ConfigError
 from velocity._core.foreign import Default
 from velocity.py.api.database import VelocityDB
@@ -29,6 +32,20 @@ def _checked(token: object) -> str | None:
 def _is_url(address: object) -> bool:
     """unix:///a/b is not a URL but the socket /a/b."""
     return isinstance(address, str) and "://" in address and not address.startswith(UNIX)
+
+
+def _anchored(
+    addresses: tuple[str, ...], options: ConnectOptions
+) -> tuple[tuple[str, ...], ConnectOptions]:
+    """Return equivalents that do not depend on the working directory."""
+    if (tls := options.tls) is not None:
+        ca, cert, key = map(os.path.abspath, tls._paths())
+        options = replace(options, tls=replace(tls, ca=ca, cert=cert, key=key))
+    anchored = [
+        UNIX + os.path.abspath(each.removeprefix(UNIX)) if each.startswith(UNIX) else each
+        for each in addresses
+    ]
+    return tuple(anchored), options
 
 
 def connect(
@@ -87,5 +104,5 @@ def connect(
         backend.close()
         raise
     db._suggests_names, db._native_default = True, native_types
-    db._connected_to = addresses, options
+    db._connected_to = _anchored(addresses, options)
     return db

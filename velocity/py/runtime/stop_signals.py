@@ -60,6 +60,7 @@ class _CopyFilter:
 
 _listeners: dict[StopRequests, _Listener] = {}
 _previous: dict[int, Any] = {}
+_forking = threading.local()
 
 
 @contextmanager
@@ -115,4 +116,19 @@ def _restore(requests: StopRequests | None = None) -> None:
             signal.signal(number, handler)
 
 
-os.register_at_fork(after_in_child=_restore)  # or a job could not terminate its child processes
+def _block_for_fork() -> None:
+    """Python discards a signal that reaches its handler before the child has resumed."""
+    if numbers := set(_previous):
+        _forking.blocked = numbers - signal.pthread_sigmask(signal.SIG_BLOCK, numbers)
+
+
+def _unblock_after_fork() -> None:
+    if numbers := vars(_forking).pop("blocked", None):
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, numbers)
+
+
+# Without these, a job could not terminate its child processes.
+os.register_at_fork(after_in_child=_restore)
+os.register_at_fork(
+    before=_block_for_fork, after_in_parent=_unblock_after_fork, after_in_child=_unblock_after_fork
+)

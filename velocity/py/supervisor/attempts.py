@@ -62,12 +62,13 @@ class Ending(NamedTuple):
     time: float  # of steady_clock
     crash: str | None  # how the process has ended, unless that was intended
     claimant: Claimant | None  # None if it has settled all but the running jobs
+    was_frozen: bool  # when it was killed
 
     @classmethod
     def from_json(cls, fields: list[Any]) -> Ending:
-        attempts, time, crash, (worker, token_range, handed_over) = fields
+        attempts, time, crash, (worker, token_range, handed_over), was_frozen = fields
         claimant = Claimant(worker, token_range, [Held(*each) for each in handed_over])
-        return cls([Attempt(*each) for each in attempts], time, crash, claimant)
+        return cls([Attempt(*each) for each in attempts], time, crash, claimant, was_frozen)
 
 
 def attempts_on(scoreboard: Scoreboard, horizon: float | None = None) -> list[Attempt]:

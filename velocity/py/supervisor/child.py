@@ -19,6 +19,7 @@ from velocity.py.supervisor.channel import Channel, Message
 from velocity.py.supervisor.orders import Report, Role
 
 SEND_TIMEOUT = 10.0  # seconds for a child to read a message that it has asked for
+SILENCE = 0.2  # seconds without a due heartbeat after which a child counts as frozen
 # The import path comes first, so that the child finds the same copy of this package.
 _PROGRAM = "import sys; sys.path[:] = sys.argv[5:]; import {0}; {0}.main(*map(int, sys.argv[1:5]))"
 
@@ -37,6 +38,7 @@ class Child:
         self.is_retired = False  # whether it was asked to stop while the worker continues
         self.finished_at = math.inf  # when it has announced its exit
         self.is_killed = False
+        self._was_frozen = False  # at the kill
         self.is_connected = True
         ours, theirs = socket.socketpair()
         self.channel = Channel(ours.detach(), SEND_TIMEOUT)
@@ -57,6 +59,11 @@ class Child:
     @property
     def is_finished(self) -> bool:
         return self.finished_at < math.inf
+
+    @property
+    def is_frozen(self) -> bool:
+        """Whether its threads cannot run, as when a handler holds the GIL."""
+        return self.scoreboard.silence() > SILENCE
 
     @property
     def claimant(self) -> Claimant | None:
@@ -84,7 +91,7 @@ class Child:
             os.killpg(self.pid, number)
 
     def kill(self) -> None:
-        self.is_killed = True
+        self.is_killed, self._was_frozen = True, self.is_frozen
         self.signal_group(signal.SIGKILL)
 
     def has_handlers(self) -> bool:
@@ -100,6 +107,7 @@ class Child:
             steady_clock(),
             None if is_intended else f"{CRASHED} {how_it_ended(status)}",
             None if self.is_finished else self.claimant,
+            self._was_frozen,
         )
 
 

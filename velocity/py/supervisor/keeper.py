@@ -14,12 +14,12 @@ from dataclasses import dataclass
 from velocity._core.errors import VelocityError
 from velocity._core.loggers import logger
 from velocity._core.waiting import steady_clock
-from velocity.py.api.queue.arguments import FOREVER, SECOND
+from velocity.py.api.queue.arguments import SECOND
 from velocity.py.api.queue.events import RENEW
 from velocity.py.api.queue.outages import is_transient
 from velocity.py.api.queue.settlement import BATCH_MAX
 from velocity.py.api.queue.state import QueueState
-from velocity.py.api.queue.time_limits import NOTICE, grant_overtime, move_deadline
+from velocity.py.api.queue.time_limits import NO_LIMIT, NOTICE, grant_overtime, move_deadline
 from velocity.py.config.values import QUEUE_LEASE
 from velocity.py.runtime.wakeup import Wakeup
 from velocity.py.supervisor.attempts import Attempt, Ending, Held, Progress, attempts_on
@@ -27,7 +27,6 @@ from velocity.py.supervisor.child import Child
 from velocity.py.supervisor.recovery import give_back, recover, unrecorded_claims
 
 INTERVAL = 0.1  # seconds between two rounds
-SILENCE = 0.2  # seconds without a due heartbeat after which a child counts as frozen
 CLOSE_TIMEOUT = 15.0  # seconds for the last round
 
 
@@ -119,6 +118,7 @@ class Keeper:
             attempt.held: (attempt, child.scoreboard)
             for child in self._children.copy()
             for attempt in attempts_on(child.scoreboard, NOTICE)
+            if attempt.progress == Progress.RUNNING
         }
         self._in_overtime.intersection_update(urgent)
         self._refused.intersection_update(urgent)
@@ -138,7 +138,7 @@ class Keeper:
                 self._refused.add(job)
 
     def _keep_unrecorded_jobs(self) -> None:
-        frozen = [each for each in self._children.copy() if each.scoreboard.silence() > SILENCE]
+        frozen = [each for each in self._children.copy() if each.is_frozen]
         self._frozen = {child: self._frozen[child] for child in frozen if child in self._frozen}
         for child in frozen:
             if child not in self._frozen:
@@ -155,7 +155,7 @@ class Keeper:
         jobs = unrecorded_claims(self._state, child.claimant, running) if child.claimant else []
         if any(each.deadline for each in attempts):
             for job in jobs:
-                move_deadline(self._state, *job, FOREVER)
+                move_deadline(self._state, *job, NO_LIMIT)
         return jobs
 
     def _renew(self, jobs: list[Held]) -> list[bool]:
@@ -181,7 +181,7 @@ class Keeper:
         while self._arriving:
             if self._holds_suspects:
                 with suppress(VelocityError):  # then it is held until its time limit
-                    move_deadline(self._state, *self._arriving[0], FOREVER)
+                    move_deadline(self._state, *self._arriving[0], NO_LIMIT)
             with self._lock:
                 self._suspects[self._arriving.popleft()] = 0.0
         now = steady_clock()

@@ -1,7 +1,7 @@
 """Settles the jobs of a child that has ended, so that only a guilty one loses its attempt.
 
-A job is guilty of a crash if it ran alone. It is guilty of exceeding its time limit unless that
-would make it dead while others ran beside it, because one of those may have frozen the process.
+A job is guilty of a crash if it ran alone. It is guilty of exceeding its time limit unless others
+ran beside it and may have delayed it: in a frozen process, or if the attempt is its last.
 Where there is doubt, the jobs are suspects: they stay held, and the caller runs each alone.
 """
 
@@ -34,6 +34,9 @@ def recover(state: QueueState, ending: Ending) -> list[Held]:
     late = [each for each in running if each.limit <= ending.time]
     # The database has ended the attempts of the others, whose leases have run out.
     active = [each.held for each in running if min(each.limit, each.lease_end) > ending.time]
+    if late and handlers > 1 and ending.was_frozen:
+        give_back(state, unstarted)
+        return [each.held for each in late] + active
     suspects = []
     for attempt in late:
         if handlers > 1 and _is_last(state.jobs.get(attempt.id)):

@@ -11,14 +11,13 @@ from velocity._core.engine import Scoreboard, kill_group_at_end, make_jobs, new_
 from velocity._core.errors import VelocityError
 from velocity._core.loggers import logger
 from velocity._core.waiting import steady_clock
-from velocity.py.api.queue.arguments import FOREVER
 from velocity.py.api.queue.job import Job
 from velocity.py.api.queue.outages import FULL
 from velocity.py.api.queue.queue import Queue
 from velocity.py.api.queue.records import Claimed, Taken
 from velocity.py.api.queue.settings import stored_settings
 from velocity.py.api.queue.supervision import Supervision
-from velocity.py.api.queue.time_limits import move_deadline
+from velocity.py.api.queue.time_limits import NO_LIMIT, move_deadline
 from velocity.py.shared.ownership import delegate_ownership, leave_delegates, share_delegates
 from velocity.py.supervisor.attempts import Ending, Held
 from velocity.py.supervisor.channel import DELEGATE, FINISHED, NEXT, READY, SUSPECT, Channel
@@ -121,7 +120,7 @@ def _adopted(queue: Queue, suspect: Held) -> list[Job]:
     with suppress(*FULL):
         claim = {"_id": suspect.id, "token": suspect.token}
         state.jobs.update_where(claim, {"$inc": {"claims": 1}})
-    is_held = move_deadline(state, *suspect, time_limit or FOREVER)
+    is_held = move_deadline(state, *suspect, time_limit or NO_LIMIT)
     job = state.jobs.get(suspect.id)
     if not is_held or job is None or job.get("cancelled") or job.get("next"):
         give_back(state, [suspect])

@@ -17,7 +17,7 @@ from velocity.py.api.queue.outages import Outage, is_transient
 from velocity.py.platform.process import reap_adopted
 from velocity.py.shared.delegate import InheritedDelegate
 from velocity.py.shared.ownership import delegate_ownership
-from velocity.py.supervisor.attempts import Attempt, Ending, Held, attempts_on
+from velocity.py.supervisor.attempts import Attempt, Ending, Held, Progress, attempts_on
 from velocity.py.supervisor.channel import DELEGATE, FINISHED, NEXT, READY, SUSPECT, Message
 from velocity.py.supervisor.child import Child, how_it_ended
 from velocity.py.supervisor.keeper import Keeper
@@ -30,6 +30,7 @@ EXIT_INTERVAL = 0.005  # the same while one of them is ending
 WIND_DOWN = 2.0  # seconds from a time limit or from the end of the grace period until the kill
 EXIT_TIMEOUT = 60.0  # seconds for the exit handlers and the threads of a child that has finished
 IDLE_CRASH_PAUSE = 1.0  # seconds before a child is replaced that has crashed without a job
+KILLED_STARTS_MAX = 5  # children in a row that a signal may kill while they start
 RECOVERY_TIMEOUT = 60.0  # seconds for a last child to start, and to release the jobs of the others
 
 
@@ -54,6 +55,7 @@ class Supervisor:
         self._endings: list[Ending] = []  # for the next child, if there is no keeper
         self._is_exclusive = False  # whether the application can run in only one process at a time
         self._paused_until = 0.0  # no child starts before
+        self._killed_starts = 0  # since a child was last ready
         self._is_stopping = False
         self._give_up_at = math.inf  # after a stop
         self._status = 0
@@ -131,7 +133,7 @@ class Supervisor:
         if self._report is None:
             self._report = report
             self._keeper = self._open_keeper(report)
-        child.report = report
+        child.report, self._killed_starts = report, 0
         has_keeper = self._keeper is not None
         orders = Orders(
             child.role, has_keeper, has_keeper and not self._is_exclusive, self._endings
@@ -226,13 +228,15 @@ class Supervisor:
         if child.report is not None and not child.report.is_volatile:
             for attempt in attempts_on(child.scoreboard, INTERVAL):
                 job = f"job {attempt.id!r} of {child.report.queue!r}"
-                reasons.append((attempt.lease_end, f"{job} has lost its lease"))
+                if attempt.progress == Progress.RUNNING:
+                    reasons.append((attempt.lease_end, f"{job} has lost its lease"))
                 reasons.append((self._end_of(attempt), f"{job} has exceeded its time limit"))
         return reasons
 
     def _end_of(self, attempt: Attempt) -> float:
         """Other jobs get time to finish, unless another process could claim this one meanwhile."""
-        if self._keeper is None or self._keeper.has_overtime(attempt):
+        is_settled = attempt.progress == Progress.SETTLED
+        if is_settled or self._keeper is None or self._keeper.has_overtime(attempt):
             return attempt.limit + WIND_DOWN
         return attempt.limit
 
@@ -269,6 +273,13 @@ class Supervisor:
     def _on_failed_start(self, child: Child, status: int) -> None:
         """The child has printed its error."""
         if self._is_stopping and self._report is not None:
+            return
+        is_killed = status < 0 and -status not in (signal.SIGTERM, signal.SIGINT)
+        if is_killed and self._report is not None and self._killed_starts < KILLED_STARTS_MAX:
+            # Memory may be short, or a forwarded signal has preceded the module's handler.
+            logger.warning("process %d %s while it was starting", child.pid, how_it_ended(status))
+            self._killed_starts += 1
+            self._paused_until = steady_clock() + IDLE_CRASH_PAUSE
             return
         if child.had_company and self._plan.processes == 1:  # its module may listen on a port
             logger.warning("cannot run two processes at once, so suspects delay the other jobs")

@@ -106,8 +106,8 @@ cdef class Scoreboard:
             progress = time_get(&entry.progress)
             lease, end = time_get(&entry.lease), lease_end_of(entry)
             is_urgent = (0 < entry.deadline <= now + min(notice, entry.time_limit // 2)
-                         or end - now < lease // 2)
-            if progress == SCORE_NONE or notice and not (progress == SCORE_RUNNING and is_urgent):
+                         or progress == SCORE_RUNNING and end - now < lease // 2)
+            if progress == SCORE_NONE or notice and (progress == SCORE_SUCCEEDED or not is_urgent):
                 continue
             id = PyUnicode_DecodeUTF8(entry.id, min(entry.id_size, SCORE_ID_MAX), "replace")
             attempt = (position, progress, id, entry.token, entry.keep, lease, end / 1e9,

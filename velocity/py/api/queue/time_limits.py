@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from velocity.py.api.queue.arguments import SECOND
+from velocity.py.api.queue.arguments import SECOND, SECONDS_MAX
 from velocity.py.api.queue.events import EXTEND, RENEW
 
 if TYPE_CHECKING:
@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 
 NOTICE = 2.0  # seconds before a time limit from which its deadline may be moved
 OVERTIME = 10.0  # seconds from then until the new deadline, in case the worker does not end it
+NO_LIMIT = SECONDS_MAX * SECOND  # the longest time limit that a cluster accepts, in ns
 
 
 def move_deadline(state: QueueState, id: str, token: int, lease: int, limit: int) -> bool:

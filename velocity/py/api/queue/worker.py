@@ -8,15 +8,17 @@ from __future__ import annotations
 
 import inspect
 import math
+import os
 import sys
 import threading
 import time
+import traceback
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from types import CoroutineType
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NoReturn
 
 from velocity._core.errors import QueryError, QueryTimeoutError, VelocityError
 from velocity._core.limits import Limits
@@ -269,6 +271,7 @@ class ThreadWorker(Worker):
         super().__init__(queue, *arguments)
         if is_async(self._handler) or (self._stop is not None and is_async(self._stop.wait)):
             raise QueryError(_NEEDS_AIO)
+        self._pid = os.getpid()
         self._wakeup = Wakeup()
         self._limits, self._stopped = Limits(), threading.Event()
         self._threads: list[threading.Thread] = []
@@ -395,6 +398,8 @@ class ThreadWorker(Worker):
                     raise AsyncHandlerError(_NEEDS_AIO)
                 raise TypeError("the handler returned a coroutine. Define it with `async def`")
         except BaseException as raised:
+            if os.getpid() != self._pid:
+                _exit_fork(raised)
             error = raised
         if job._end_handler(error is None, result):
             self._watchdog.end_late_attempt(job)
@@ -418,6 +423,19 @@ class ThreadWorker(Worker):
             self._slots.free(settlement.job)
             raise
         return None
+
+
+def _exit_fork(error: BaseException) -> NoReturn:
+    """End a process that a handler has forked, which must not settle its parent's job."""
+    status = 1
+    try:
+        if isinstance(error, SystemExit) and isinstance(error.code, int | None):
+            status = (error.code or 0) & 0xFF
+        else:
+            traceback.print_exception(error)
+        sys.stdout.flush()
+    finally:
+        os._exit(status)
 
 
 def _start_thread(name: str, run: Callable[[], None]) -> threading.Thread:
