@@ -72,3 +72,35 @@ def test_sighup_is_applied_after_a_handler_has_outlasted_the_wait(tmp_path):
             eventually(lambda count=count: log.read_text().count("reloaded the grants") == count)
         server.terminate()
         assert server.wait(DEADLINE) == 0
+
+
+# The command gets a signal, and then more of them while it cleans up.
+SIGNALS_DURING_CLEANUP = """
+import argparse, contextlib, itertools, signal, sys, time
+from velocity.py.cli.common.running import run_command
+from velocity.py.cli.serving.signals import handling_signals
+
+def run(options):
+    with handling_signals() if options.command == "serve" else contextlib.nullcontext():
+        try:
+            signal.raise_signal(int(sys.argv[2]))
+        finally:
+            for copies in itertools.count():
+                print(copies, flush=True)
+                signal.raise_signal(int(sys.argv[2]))
+                time.sleep(0.05)
+
+run_command(argparse.Namespace(command=sys.argv[1], run=run))
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "number"),
+    [("serve", signal.SIGTERM), ("serve", signal.SIGINT), ("export", signal.SIGTERM)],
+)
+def test_a_copy_of_a_signal_is_ignored_and_a_later_one_ends_the_command(name, number):
+    command = [sys.executable, "-c", SIGNALS_DURING_CLEANUP, name, str(number.value)]
+    done = subprocess.run(command, capture_output=True, timeout=DEADLINE)
+    assert done.returncode == -number
+    assert 1 < len(done.stdout.split()) <= 21

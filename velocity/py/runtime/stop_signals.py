@@ -1,4 +1,4 @@
-"""Lets any number of workers in the main thread hear of SIGTERM and SIGINT."""
+"""Tells workers and commands of requests to stop, and ignores the copies of their signals."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ class _Listener(NamedTuple):
 
 
 class _CopyFilter:
-    """The handler after the last listener has left, because a copy may still be on its way."""
+    """Stands in for a handler while a copy of a signal may still be on its way."""
 
     def __init__(self, requests: StopRequests, handler: Any) -> None:
         self._requests = requests
@@ -56,6 +56,27 @@ class _CopyFilter:
         if not self._requests.is_copy(number):
             signal.signal(number, self.handler)
             signal.raise_signal(number)
+
+
+def terminate_on_next_request(number: int) -> None:
+    """Ignore the copies of a signal that has just arrived. A later one ends the process."""
+    requests = StopRequests()
+    requests.add(number)
+    signal.signal(number, _CopyFilter(requests, signal.SIG_DFL))
+
+
+def handler_of(number: int) -> Any:
+    """Like `signal.getsignal`, but return the handler behind a filter of copies."""
+    handler = signal.getsignal(number)
+    return handler.handler if isinstance(handler, _CopyFilter) else handler
+
+
+def restore_handler(number: int, handler: Any) -> None:
+    """Like `signal.signal`, but a filter of copies stays in front of the handler."""
+    if isinstance(current := signal.getsignal(number), _CopyFilter):
+        current.handler = handler
+    else:
+        signal.signal(number, handler)
 
 
 _listeners: dict[StopRequests, _Listener] = {}
@@ -80,8 +101,8 @@ def on_stop_signals(
     try:
         for number in (signal.SIGTERM, signal.SIGINT):
             # None is a handler that was installed from C, and could not be restored.
-            if number not in _previous and (handler := signal.getsignal(number)) is not None:
-                _previous[number] = handler.handler if isinstance(handler, _CopyFilter) else handler
+            if number not in _previous and (handler := handler_of(number)) is not None:
+                _previous[number] = handler
                 signal.signal(number, _handle)
         yield
     finally:

@@ -22,6 +22,7 @@ from velocity.py.cli.common.arguments import EXIT_INPUT
 from velocity.py.cli.common.console import print_notice
 from velocity.py.console.attachment import MANIFEST
 from velocity.py.formats.errors import InputError
+from velocity.py.runtime.stop_signals import handler_of, restore_handler, terminate_on_next_request
 
 EXIT_PROBLEM = 1
 _LOCKED = (
@@ -86,12 +87,12 @@ def _exit_on_signals() -> Iterator[None]:
     """Raise SystemExit on SIGTERM and SIGHUP, so that the command removes its temporary files."""
     signals = {signal.SIGTERM, signal.SIGHUP}
     # Leave signals alone that are handled or ignored, as under nohup.
-    handled = [each for each in signals if signal.getsignal(each) is signal.SIG_DFL]
+    handled = [each for each in signals if handler_of(each) is signal.SIG_DFL]
     if threading.current_thread() is not threading.main_thread():
         handled = []
 
     def handle(number: int, frame: object) -> NoReturn:
-        signal.signal(number, signal.SIG_DFL)  # a second signal terminates at once
+        terminate_on_next_request(number)
         raise SystemExit(128 + number)
 
     for each in handled:
@@ -100,7 +101,7 @@ def _exit_on_signals() -> Iterator[None]:
         yield
     finally:
         for each in handled:
-            signal.signal(each, signal.SIG_DFL)
+            restore_handler(each, signal.SIG_DFL)
 
 
 def _discard_output() -> None:

@@ -6,6 +6,7 @@ import signal
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
+from velocity.py.runtime.stop_signals import handler_of, restore_handler, terminate_on_next_request
 from velocity.py.runtime.wakeup import Wakeup
 
 
@@ -43,7 +44,7 @@ class Signals:
         if number == signal.SIGHUP:
             self._must_reload = True
         else:
-            signal.signal(number, signal.SIG_DFL)  # a second signal terminates at once
+            terminate_on_next_request(number)
             self.shutdown = True
             self._wakeup.set()
             if self._exits:
@@ -54,9 +55,11 @@ class Signals:
 def handling_signals() -> Iterator[Signals]:
     signals = Signals()
     handled = signal.SIGTERM, signal.SIGINT, signal.SIGHUP
-    before = {each: signal.signal(each, signals.handle) for each in handled}
+    before = {each: handler_of(each) for each in handled}
+    for each in handled:
+        signal.signal(each, signals.handle)
     try:
         yield signals
     finally:
         for each, handler in before.items():
-            signal.signal(each, handler)
+            restore_handler(each, handler)
