@@ -125,3 +125,20 @@ queue.work(lambda job: stop.set() or job.body["missing"], stop=stop)
 """
     ended = subprocess.run([sys.executable, "-c", program], capture_output=True, timeout=DEADLINE)
     assert (ended.returncode, ended.stderr.count(b"KeyError: 'missing'")) == (0, copies)
+
+
+def test_a_worker_runs_one_timer_which_ends_with_it(tmp_path):
+    def timers():
+        return [each for each in set(threading.enumerate()) - before if "schedules" in each.name]
+
+    def handle(job):
+        counts.append(len(timers()))
+        stop.set()
+
+    with velocity.open(tmp_path) as db:
+        db.queue("jobs").schedule("tick", 0, every=BRIEF)
+    before, stop, counts = set(threading.enumerate()), threading.Event(), []
+    with velocity.open(tmp_path) as db:
+        db.queue("jobs").work(handle, stop=stop)
+        assert counts[0] == 1
+        eventually(lambda: not timers())

@@ -41,7 +41,7 @@ from velocity.py.api.queue.listener import Listener
 from velocity.py.api.queue.purging import free_id, purge
 from velocity.py.api.queue.schedules import ScheduleInfo
 from velocity.py.api.queue.state import Backoff, QueueState
-from velocity.py.api.queue.timer import keep_timer
+from velocity.py.api.queue.timer import has_timer, keep_timer
 from velocity.py.api.queue.waits import FINAL, finished_jobs
 from velocity.py.api.queue.worker import ThreadWorker
 
@@ -359,7 +359,7 @@ class Queue(Generic[Body]):
             granted = steady_clock()
             token, taken = state.claim(topics, count, length, self._max_attempts)
             store = state.store
-            if store.has_schedules:
+            if store.has_schedules and not has_timer(state):
                 keep_timer(state)  # a claim cannot notice that the clock has been set back
             if not taken.jobs or isinstance(store, QueueCalls):
                 return make_jobs(self, taken, token, granted, renewer)

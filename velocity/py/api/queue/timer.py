@@ -27,6 +27,7 @@ REVIEW_SHARE = 0.01  # of the time: many schedules lengthen the interval
 REVIEW_INTERVAL_MAX = 60.0
 
 _kept: weakref.WeakKeyDictionary[QueueState, Timer] = weakref.WeakKeyDictionary()
+_latest: weakref.WeakKeyDictionary[QueueState, threading.Thread] = weakref.WeakKeyDictionary()
 _lock = released_on_fork(threading.Lock())
 
 
@@ -41,6 +42,12 @@ class Timer:
             target=_run, args=(state, limits), name="velocity-schedules", daemon=True
         )
         self.thread.start()
+        _latest[state] = self.thread
+
+
+def has_timer(state: QueueState) -> bool:
+    """Return whether the latest timer of a queue is running, which may be that of a worker."""
+    return (thread := _latest.get(state)) is not None and thread.is_alive()
 
 
 def keep_timer(state: QueueState) -> None:
