@@ -19,7 +19,7 @@ Ops = Sequence[Sequence[Any]]  # whose collections are given by name and number
 
 
 def has_jobs(ops: Ops) -> bool:
-    return any(op[0] in ("done", "enqueue") for op in ops)
+    return any(kind in ("done", "enqueue") for kind, *_ in ops)
 
 
 def commit_jobs(writer: Writer, method: Method, ops: Ops) -> list[int]:
@@ -27,7 +27,7 @@ def commit_jobs(writer: Writer, method: Method, ops: Ops) -> list[int]:
     proposer = writer.proposer
     if not proposer.reaches(QUEUE_VERSION):
         raise no_queue_rules()
-    done = [op for op in ops if op[0] == "done"]
+    done = [(kind, *rest) for kind, *rest in ops if kind == "done"]
     leases = proposer.node.replica.reading(lambda db: list(_lease_deletes(db, done)))
     with headroom() if done else nullcontext():
         versions: list[int] = writer.write(method, None, [[*ops, *leases]], {})
