@@ -118,6 +118,17 @@ def test_a_worker_drains_a_database_without_space_for_a_collection(tmp_path, kin
         assert_drained(site, db, ["first", "second"])
 
 
+def test_a_celery_worker_survives_a_task_whose_own_write_is_refused(tmp_path):
+    with Site("celery", tmp_path) as site, served_with_little("memory", site) as db:
+        site.enqueue("write", "next")
+        fill(db)
+        site.start_worker()
+        site.await_events("write", "next")
+        eventually(lambda: site.unfinished(db).keys() <= {"dead"}, every=0.02)
+        stop(site)
+        assert db.get("filler", "write") is None
+
+
 def test_celery_drains_a_full_database_without_acks_late(tmp_path, monkeypatch):
     monkeypatch.setenv("SITE_ACKS_EARLY", "1")
     names = [f"task-{number}" for number in range(20)]

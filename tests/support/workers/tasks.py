@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import sys
 
+import velocity
 from support.schedulers import hold, record
 
 DIRECTORY, URL = os.environ["SITE_DIRECTORY"], os.environ["SITE_URL"]
@@ -13,10 +14,13 @@ PADDING = 500  # bytes of a task's argument
 
 
 def perform(name, padding):
-    """The task "gate" waits for the test. The result is larger than the task."""
+    """The task "gate" waits for the test, and "write" writes. Results are larger than tasks."""
     if name == "gate":
         hold(DIRECTORY, "waiting")
     record(DIRECTORY, name)
+    if name == "write":
+        with velocity.from_url(URL) as db:
+            db["filler"].put(name, {"x": os.urandom(1 << 18)})
     return os.urandom(2 * PADDING).hex()
 
 

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import copy
 import signal
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from typing import Any
 
+from billiard.einfo import ExceptionWithTraceback
 from celery import states
 from celery._state import get_current_worker_task
 from celery.backends.base import KeyValueStoreBackend
@@ -67,6 +69,27 @@ def is_acknowledged_after(task: Any, state: str) -> bool:
         setting = getattr(task, "acks_on_failure", None)  # newer than Celery 5.4
         return bool(task.acks_on_failure_or_timeout if setting is None else setting)
     return bool(state != states.REJECTED)
+
+
+def replace_task_errors(replace: Callable[[BaseException], BaseException]) -> None:
+    """Convert the error of each failed task for the worker's main process.
+
+    The task's result, its callbacks and its retries have already received the original.
+    """
+    from celery.worker.request import Request
+
+    on_failure = Request.on_failure
+
+    def on_replaced_failure(request: Any, info: Any, *args: Any, **kwargs: Any) -> Any:
+        error = info.exception
+        if isinstance(error, ExceptionWithTraceback):
+            error = error.exc
+        if (replacement := replace(error)) is not error:
+            info = copy.copy(info)
+            info.exception = replacement
+        return on_failure(request, info, *args, **kwargs)
+
+    Request.on_failure = on_replaced_failure
 
 
 def replace_sigint_callback(worker: Any, callback: Callable[[Any], None]) -> None:

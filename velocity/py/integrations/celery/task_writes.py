@@ -98,7 +98,14 @@ _is_worker = False
 def enter_worker() -> None:
     """Make results optional in this process. A worker also stores some outside of tasks."""
     global _is_worker
+    if not _is_worker:
+        framework.replace_task_errors(_without_memory_error)
     _is_worker = True
+
+
+def _without_memory_error(error: BaseException) -> BaseException:
+    is_full = isinstance(error, velocity.MemoryLimitError)
+    return OperationalError(str(error)) if is_full else error
 
 
 def apply(db: velocity.VelocityDB, write: Write) -> None:
