@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ctypes
+import gc
 import os
 import select
 import socket
@@ -312,7 +313,9 @@ def test_a_cache_has_no_queues():
         assert db.list_collections() == []
 
 
-def test_a_released_database_ends_its_threads_and_unlocks_its_directory(tmp_path):
+def test_a_released_database_ends_its_threads_and_unlocks_its_directory(tmp_path, request):
+    gc.disable()  # which would hide a reference cycle
+    request.addfinalizer(gc.enable)
     before = set(threading.enumerate())
     queue = velocity.open(tmp_path / "data").queue("jobs")
     queue.put("a")

@@ -110,7 +110,8 @@ def _state(
             _adopt_rules(state)
         if name != LOCKS:
             with contextlib.suppress(VelocityError):  # for example, the handle is read-only
-                follow_clock(state.store, STEP)
+                if jobs.get(SETTINGS) is not None:  # otherwise it has no schedules
+                    follow_clock(state.store, STEP)
         db._entries.add_queue(entry, state)
     state = entry.queues[0]
     if create:  # already now, because a handshake needs the server's GIL
