@@ -22,6 +22,7 @@ DELEGATE = "delegate"  # the descriptors of a delegate that it has started
 READY = "ready"  # it has loaded the handler and the queue, and waits for its `Orders`
 SUSPECT = "suspect"  # a job that it has claimed, and that should run alone
 NEXT = "next"  # it waits for the next suspect, or for None
+STOPPING = "stopping"  # it has had a stop signal, and starts no more jobs
 FINISHED = "finished"  # it is about to exit by itself
 
 _CHUNK = 1 << 16  # bytes

@@ -36,6 +36,7 @@ class Child:
         self.handed_over: list[Held] = []
         self.had_company = False  # whether another child has run during its start
         self.is_retired = False  # whether it was asked to stop while the worker continues
+        self.is_stopping = False  # whether it has confirmed a stop signal
         self.finished_at = math.inf  # when it has announced its exit
         self.is_killed = False
         self._was_frozen = False  # at the kill

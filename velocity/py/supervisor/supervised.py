@@ -20,7 +20,15 @@ from velocity.py.api.queue.supervision import Supervision
 from velocity.py.api.queue.time_limits import NO_LIMIT, move_deadline
 from velocity.py.shared.ownership import delegate_ownership, leave_delegates, share_delegates
 from velocity.py.supervisor.attempts import Ending, Held
-from velocity.py.supervisor.channel import DELEGATE, FINISHED, NEXT, READY, SUSPECT, Channel
+from velocity.py.supervisor.channel import (
+    DELEGATE,
+    FINISHED,
+    NEXT,
+    READY,
+    STOPPING,
+    SUSPECT,
+    Channel,
+)
 from velocity.py.supervisor.location import location_of
 from velocity.py.supervisor.orders import Orders, Report, Role
 from velocity.py.supervisor.recovery import TOKENS, give_back, recover
@@ -56,6 +64,7 @@ class Supervised(Supervision):
 
     def on_stop_signal(self, is_repeated: bool) -> None:
         self.is_stopping = True
+        self._channel.send({"kind": STOPPING})
 
     def assignments(self, queue: Queue, topics: list[str] | None) -> Iterator[Job | None]:
         """Yield the jobs that must run alone, and then None if it should claim others."""

@@ -18,7 +18,15 @@ from velocity.py.platform.process import reap_adopted
 from velocity.py.shared.delegate import InheritedDelegate
 from velocity.py.shared.ownership import delegate_ownership
 from velocity.py.supervisor.attempts import Attempt, Ending, Held, Progress, attempts_on
-from velocity.py.supervisor.channel import DELEGATE, FINISHED, NEXT, READY, SUSPECT, Message
+from velocity.py.supervisor.channel import (
+    DELEGATE,
+    FINISHED,
+    NEXT,
+    READY,
+    STOPPING,
+    SUSPECT,
+    Message,
+)
 from velocity.py.supervisor.child import Child, how_it_ended
 from velocity.py.supervisor.keeper import Keeper
 from velocity.py.supervisor.location import open_location
@@ -90,7 +98,9 @@ class Supervisor:
                 if (status := child.status()) is not None:
                     self._remove(child, status)
             reap_adopted([child.pid for child in self._children])
-            if not self._is_stopping:
+            if self._is_stopping:
+                self._release_suspects()
+            else:
                 self._start_missing()
 
     # --- starting ---
@@ -191,6 +201,8 @@ class Supervisor:
         kind, keeper = message["kind"], self._keeper
         if kind == READY:
             self._on_ready(child, Report(*message["report"]))
+        elif kind == STOPPING:
+            child.is_stopping = True
         elif kind == FINISHED:
             child.finished_at = min(child.finished_at, steady_clock())
         elif kind == DELEGATE:
@@ -301,7 +313,10 @@ class Supervisor:
     def _begin_stop(self, grace: float) -> None:
         self._is_stopping = True
         self._give_up_at = min(self._give_up_at, steady_clock() + grace)
-        if self._keeper is not None:
+
+    def _release_suspects(self) -> None:
+        """Leave them to other workers, once no child would start them."""
+        if self._keeper is not None and all(child.is_stopping for child in self._children):
             self._keeper.release_suspects()
 
     def _stop(self, status: int) -> None:

@@ -370,7 +370,7 @@ class ThreadWorker(Worker):
             elif job := self._queue.claim(self._topics):  # entirely in the core, if embedded
                 jobs = [job]
             self._outage.end()
-            if self._slots.is_stopping:
+            if self._should_stop():
                 release_all(jobs)
                 jobs = []
             elif jobs and self._admission.is_needed(jobs):
