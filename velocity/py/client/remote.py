@@ -179,6 +179,9 @@ class RemoteBackend(RpcBackend):
 
     def _commit_message(self, args: Sequence[Any], features: Features) -> bytes:
         """With `unmet`, the server's core can report a conflict without Python."""
+        if LIMITS not in features:  # 0.1.0 skips no operation, so a missing document is a conflict
+            required = [[kind.removesuffix("_if_present"), *rest] for kind, *rest in args[0]]
+            args = [required, *args[1:]]
         return self.message(METHODS["commit"], None, args, {}, unmet=UNMET in features)
 
     def message(
