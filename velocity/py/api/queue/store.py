@@ -246,7 +246,7 @@ class JobStore:
         """
         rules = self._rules() if event.kind in RULED_EVENTS else NO_RULES
         change = transition(job.to_dict(), event, rules, now)
-        if change is not None and change.kind in ("replace", "put"):
+        if change is not None and change.is_whole:
             change = transition(self._whole(job).to_dict(), event, rules, now)
         return None if change is None else self._write_of(job, change, now)
 

@@ -47,6 +47,11 @@ class Change(NamedTuple):
     fields: Fields
     expiry: int = 0
 
+    @property
+    def is_whole(self) -> bool:
+        """Whether its fields are all that the job has afterwards."""
+        return self.kind == "replace" or self.kind == "put"
+
     def applied_to(self, job: Fields) -> dict[str, Any] | None:
         """Return the job's fields afterwards, or None if it is removed."""
         if self.kind == "delete":
