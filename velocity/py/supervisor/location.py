@@ -28,8 +28,7 @@ def location_of(db: VelocityDB) -> Location | None:
     addresses, options = db._connected_to
     location: Location = {"addresses": addresses, "tls": None}
     if (tls := options.tls) is not None:
-        files = [os.fspath(each) for each in (tls.ca, tls.cert, tls.key)]
-        location["tls"] = [*files, tls.check_hostname]
+        location["tls"] = [*tls._paths(), tls.check_hostname]
     return location | {name: getattr(options, name) for name in ("timeout", "insecure", "token")}
 
 

@@ -10,14 +10,13 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Any
 
-from velocity._core.document import Document
 from velocity._core.errors import VelocityError
 from velocity._core.loggers import logger
 from velocity.py.api.queue.arguments import SECOND, UNSET
 from velocity.py.api.queue.events import DONE, RETRY, UNCLAIM
 from velocity.py.api.queue.settlement import BACKOFF, BATCH_MAX
 from velocity.py.api.queue.state import QueueState
-from velocity.py.api.queue.transitions import TIME_ENDED
+from velocity.py.api.queue.transitions import TIME_ENDED, is_exhausted
 from velocity.py.config.values import QUEUE_LEASE
 from velocity.py.supervisor.attempts import Attempt, Claimant, Ending, Held, Progress
 
@@ -39,7 +38,7 @@ def recover(state: QueueState, ending: Ending) -> list[Held]:
         return [each.held for each in late] + active
     suspects = []
     for attempt in late:
-        if handlers > 1 and _is_last(state.jobs.get(attempt.id)):
+        if handlers > 1 and is_exhausted(state.jobs.get(attempt.id) or {}):
             suspects.append(attempt.held)
         else:
             _fail(state, attempt.held, TIME_ENDED)
@@ -81,10 +80,6 @@ def _complete(state: QueueState, succeeded: list[Attempt], held: list[Held]) -> 
         if (keep := keeps.get((job.id, job.token))) is not None:
             state.settle(DONE, [[job.id, job.token, {"result": None} if keep else None]], keep, 0)
     return [job for job in held if (job.id, job.token) not in keeps]
-
-
-def _is_last(job: Document | None) -> bool:
-    return job is not None and 0 < job.get("max_attempts", 0) <= job.get("attempts", 0)
 
 
 def _fail(state: QueueState, job: Held, error: str) -> None:

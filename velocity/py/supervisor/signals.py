@@ -20,18 +20,21 @@ def forwarding_signals(children: list[Child], on_stop: Callable[[bool], None]) -
     """Also call `on_stop(is_repeated)` for each request to stop. `children` may change."""
     requests = StopRequests()
 
-    def forward(number: int, frame: FrameType | None = None) -> None:
-        for child in children:
-            if not (child.is_finished or child.role is Role.RECOVER):
-                child.signal(number)
+    def recipients() -> list[Child]:
+        return [each for each in children if not (each.is_finished or each.role is Role.RECOVER)]
+
+    def forward(number: int, frame: FrameType | None) -> None:
+        for child in recipients():
+            child.signal(number)
 
     def stop(number: int, frame: FrameType | None) -> None:
-        if requests.add(number):
-            on_stop(requests.count > 1)
-            for child in children:
-                if not (child.is_finished or child.role is Role.RECOVER):
-                    if requests.count > 1 or not child.is_retired:  # which has had its first
-                        child.signal(number)
+        if not requests.add(number):
+            return
+        is_repeated = requests.count > 1
+        on_stop(is_repeated)
+        for child in recipients():
+            if is_repeated or not child.is_retired:  # which has had its first
+                child.signal(number)
 
     def suspend(number: int, frame: FrameType | None) -> None:
         for child in children:

@@ -44,7 +44,6 @@ class Supervised(Supervision):
         os.close(scoreboard)
         self._pid = os.getpid()
         self._channel = Channel(channel)
-        self._isolates = False
         self._orders: Orders | None = None
         self.settings = self._channel.receive()  # as given to the supervisor
         delegate_ownership()  # before the handler's module can open a directory
@@ -80,11 +79,12 @@ class Supervised(Supervision):
                 logger.warning("cannot run job %r of %r: %s", suspect.id, queue.name, error)
 
     def isolate(self, suspect: Job) -> bool:
-        if self._isolates:
-            suspect._ended(False)  # the supervisor renews its lease from now on
-            job = Held(suspect.id, suspect._token, suspect._length)
-            self._channel.send({"kind": SUSPECT, "job": job})
-        return self._isolates
+        if self._orders is None or not self._orders.isolates:
+            return False
+        suspect._ended(False)  # the supervisor renews its lease from now on
+        job = Held(suspect.id, suspect._token, suspect._length)
+        self._channel.send({"kind": SUSPECT, "job": job})
+        return True
 
     def _introduce(self, queue: Queue) -> Orders:
         state, location = queue._state, location_of(queue._db)
@@ -95,7 +95,6 @@ class Supervised(Supervision):
         orders = Orders(*self._channel.receive()["orders"])
         self.kills_handlers = not is_volatile
         self.releases_jobs = orders.has_keeper
-        self._isolates = orders.isolates
         return orders
 
     def _recovered_suspects(

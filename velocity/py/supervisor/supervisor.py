@@ -224,10 +224,10 @@ class Supervisor:
         if child.is_killed:
             return EXIT_INTERVAL
         now = steady_clock()
-        due = dict(self._reasons_to_kill(child))
-        time_left = min(due, default=math.inf) - now
+        due, reason = min(self._reasons_to_kill(child))
+        time_left = due - now
         if time_left <= 0:
-            logger.warning("killing process %d: %s", child.pid, due[min(due)])
+            logger.warning("killing process %d: %s", child.pid, reason)
             child.kill()
         return time_left if child.is_connected and time_left > 0 else EXIT_INTERVAL
 

@@ -111,7 +111,7 @@ def _settle(job: Fields, event: Event, rules: Rules, now: int) -> Change:
         return Change("update", _uncount(job) | _return_to_position(job, now))
     if event.kind == events.RELEASE:
         return Change("update", _uncount(job) | _go_last(job, now, event.duration))
-    if event.kind == events.FAIL or _is_exhausted(job):
+    if event.kind == events.FAIL or is_exhausted(job):
         return _finish({**fields, "state": "dead"}, now, rules.keep_dead)
     if (delay := event.duration) < 0:
         delay = _backoff(job, event.backoff if rules.backoff == UNSET else rules.backoff)
@@ -127,7 +127,7 @@ def _promote(job: Fields, rules: Rules, now: int) -> Change | None:
         return superseding
     is_late = 0 < (job.get("deadline") or 0) <= job["due"]
     failure = {"error": TIME_ENDED if is_late else LEASE_ENDED, "traceback": None}
-    if _is_exhausted(job):
+    if is_exhausted(job):
         return _finish({**failure, "state": "dead"}, job["due"], rules.keep_dead)
     if is_late and rules.backoff != UNSET:
         return Change(
@@ -178,7 +178,7 @@ def _has_lease_error(job: Fields) -> bool:
     return job.get("error") in (LEASE_ENDED, TIME_ENDED)
 
 
-def _is_exhausted(job: Fields) -> bool:
+def is_exhausted(job: Fields) -> bool:
     return bool(0 < job.get("max_attempts", 0) <= job.get("attempts", 0))
 
 
