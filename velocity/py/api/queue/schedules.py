@@ -218,7 +218,7 @@ def _corrected_due(stored: Document, now: int) -> int | None:
 def _corrected(timing: Mapping[str, Any], occurrence: int, now: int) -> int:
     """Return the first occurrence from now if this one is too far ahead, and otherwise this one.
 
-    An interval begins anew, so that its jobs do not get the ids of earlier ones.
+    An interval restarts, so that its jobs do not get the ids of earlier ones.
     """
     ahead = now + (CLOCK_SKEW if "every" in timing else SMALL_STEP)
     if now < CLOCK_MIN or occurrence <= ahead:
