@@ -20,7 +20,7 @@ from velocity.py.api.queue.documents import (
     SETTINGS,
     SLOT_INDEX,
 )
-from velocity.py.cluster.raft.entries import NEWEST_VERSION
+from velocity.py.cluster.raft.capabilities import NEWEST_VERSION
 from velocity.py.cluster.raft.members import APPLIED, REPLICA_META
 from velocity.py.cluster.state.replica import Failure
 

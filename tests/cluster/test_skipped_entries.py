@@ -18,7 +18,7 @@ from support.faults import fault
 from support.waiting import DEADLINE
 from velocity.py.api.methods import MERGE
 from velocity.py.cli import main
-from velocity.py.cluster.raft.entries import NEWEST_VERSION
+from velocity.py.cluster.raft.capabilities import NEWEST_VERSION
 from velocity.py.cluster.raft.log import DATA
 from velocity.py.cluster.raft.members import CONFIGURATION
 from velocity.py.cluster.recover import recover

@@ -9,7 +9,7 @@ from __future__ import annotations
 import sys
 import zlib
 
-from velocity.py.cluster.raft import entries, messages
+from velocity.py.cluster.raft import capabilities, entries, messages
 
 MARK = b"\xff" * 8  # prefix of the entries; never a valid session id
 
@@ -17,7 +17,7 @@ _unpack, _with_time = entries.unpack, entries.with_time
 
 
 def pack_batch(entry):
-    return MARK + zlib.compress(entries.pack(entry._replace(version=entries.NEWEST_VERSION)))
+    return MARK + zlib.compress(entries.pack(entry._replace(version=capabilities.NEWEST_VERSION)))
 
 
 def unpack_entry(data):

@@ -13,6 +13,7 @@ from velocity.py.cluster.node.lifecycle import ManagedNode
 from velocity.py.cluster.node.peers import SUSPECT_AFTER
 from velocity.py.cluster.node.settings import changed
 from velocity.py.cluster.node.transport import PeerRejectedError
+from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.raft.settings import Settings, is_valid, settings_of
 from velocity.py.cluster.state.fences import FENCE
 from velocity.py.config.cluster import checked_name
@@ -87,7 +88,7 @@ class ClusterAdmin:
         node, deadline = self._node, steady_clock() + bounded(self._timeout)
         fence = encoded({"method": FENCE, "args": list(parse_ticket(ticket))})
         node.read_barrier(self._timeout)
-        if node.replica.members.version < 3:
+        if not capabilities.FENCES.is_in(node.replica.members.version):
             raise ConfigError(
                 "all nodes must run VelocityDB 0.3.0 or later to settle a write. Finish the "
                 "upgrade of the cluster, or start its missing nodes"

@@ -35,6 +35,7 @@ from velocity.py.cluster.node.lifecycle import ManagedNode
 from velocity.py.cluster.node.links import IncomingLinks
 from velocity.py.cluster.node.sender import Sender
 from velocity.py.cluster.node.settings import settings_in
+from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.raft.log import REPLACE_NODE
 from velocity.py.cluster.raft.members import REPLICA_META, is_internal
 from velocity.py.cluster.raft.settings import in_effect
@@ -290,7 +291,9 @@ class NodeBackend(EmbeddedBackend):
     ) -> bool:
         level = level or self._default_level()
         if native_types:  # also for a local one: a downgraded node could not open it
-            self.replicated.writer.proposer.require_upgrade(3, "use native types")
+            self.replicated.writer.proposer.require_upgrade(
+                capabilities.NATIVE_TYPES, "use native types"
+            )
         if level is Consistency.LOCAL:
             if self.part_of(name) is not None or self._names.exists(name):
                 return False
@@ -304,13 +307,16 @@ class NodeBackend(EmbeddedBackend):
         if not shard:  # earlier releases would not record it, so the replicas would differ
             is_new = self.part_of(name) is None
             proposer = self.replicated.writer.proposer
-            shard = not (proposer.await_upgrade(3) if is_new else proposer.supports(3))
+            supports = proposer.await_upgrade if is_new else proposer.supports
+            shard = not supports(capabilities.UNSHARDED_COLLECTIONS)
         return not self._names.exists(name) and self.replicated.create_collection(
             name, schema, level, native_types, shard
         )
 
     def migrate_types(self, collection: Collection, types: Mapping[str, str]) -> None:
-        self.replicated.writer.proposer.require_upgrade(3, "use native types")
+        self.replicated.writer.proposer.require_upgrade(
+            capabilities.NATIVE_TYPES, "use native types"
+        )
         super().migrate_types(collection, types)
 
     def rename_collection(self, name: str, new_name: str) -> bool:
@@ -320,7 +326,9 @@ class NodeBackend(EmbeddedBackend):
                 return False
             with self._names.changing(name, new_name):
                 return self.part_of(new_name) is None and super().rename_collection(name, new_name)
-        self.replicated.writer.proposer.require_upgrade(2, "rename a replicated collection")
+        self.replicated.writer.proposer.require_upgrade(
+            capabilities.RENAMES, "rename a replicated collection"
+        )
         return not self._names.exists(new_name) and self.replicated.rename_collection(
             name, new_name
         )

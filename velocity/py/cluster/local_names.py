@@ -18,10 +18,10 @@ from velocity._core.loggers import logger
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import METHODS
 from velocity.py.cluster.node.node import Node
+from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.raft.members import REPLICA_META
 from velocity.py.cluster.state.reservations import (
     NAME_MAX,
-    RESERVATIONS_VERSION,
     displaced,
     reservation,
 )
@@ -78,7 +78,7 @@ class LocalNames:
 
     def _write(self, method: str, items: list[Any]) -> None:
         replica = self._node.replica
-        if replica.members.version < RESERVATIONS_VERSION:
+        if not capabilities.NAME_RESERVATIONS.is_in(replica.members.version):
             return
         meta = [REPLICA_META, replica.reading(lambda db: db[REPLICA_META]._number)]
         for start in range(0, len(items), BATCH_SIZE):

@@ -21,7 +21,7 @@ from velocity.py.api.queue.ruled import RuledJobStore
 from velocity.py.api.queue.settings import lacks_slot_index, store_settings, stored_settings
 from velocity.py.api.queue.store import NO_KEYWORDS, VERBS, JobStore
 from velocity.py.cluster.node.admission import admit, headroom, result_size
-from velocity.py.cluster.state.queues import CURRENT_RULES_VERSION, QUEUE_VERSION
+from velocity.py.cluster.raft.capabilities import CURRENT_QUEUE_RULES, QUEUE_OPERATIONS, Capability
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.embedded.queue import EngineJobStore
 
@@ -78,7 +78,7 @@ class ReplicatedJobStore(RuledJobStore):
         return self._read(lambda local: EngineJobStore(local).wait(topics, duration))
 
     def run_renewer(self, renewer: Renewer) -> events.Targets | None:
-        return renewer.run(batches=self._proposer.supports(QUEUE_VERSION))
+        return renewer.run(batches=self._proposer.supports(QUEUE_OPERATIONS))
 
     @contextmanager
     def followed_by(self, write: Callable[[], None]) -> Iterator[None]:
@@ -101,7 +101,7 @@ class ReplicatedJobStore(RuledJobStore):
     # --- the calls ---
 
     def enable(self, feature: str, keys: bool) -> None:
-        self._proposer.require_upgrade(QUEUE_VERSION, "store the rules of a queue")
+        self._proposer.require_upgrade(QUEUE_OPERATIONS, "store the rules of a queue")
         self._propose(self._encode["enable"]((), NO_KEYWORDS))
         store_settings(self.jobs, {})
         if keys:
@@ -110,14 +110,14 @@ class ReplicatedJobStore(RuledJobStore):
             self._require_index(SLOT_INDEX)
 
     def put(self, jobs: Sequence[Sequence[Any]], *terms: Any) -> Any:
-        if not self._proposer.reaches(QUEUE_VERSION):
+        if not self._proposer.reaches(QUEUE_OPERATIONS):
             return self._legacy.put(jobs, *terms)
         message = self._message("put", self._storable(jobs), *terms)
         admit(self._node, len(message))
         return self._propose(message)
 
     def take(self, request: ClaimRequest) -> Taken | None:
-        if not self._proposer.reaches(QUEUE_VERSION):
+        if not self._proposer.reaches(QUEUE_OPERATIONS):
             return self._legacy.take(request)
         topics, limit = list(request.topics), request.limit
         while limit > CLAIMS_WHEN_FULL and not self._fits(limit * CLAIM_GROWTH):
@@ -137,14 +137,14 @@ class ReplicatedJobStore(RuledJobStore):
     def claim(self, request: ClaimRequest) -> Sequence[Claimed]:
         """A client of 0.2.0 does not notice that its claim has committed late."""
         began = steady_clock()
-        claim = super().claim if self._proposer.reaches(QUEUE_VERSION) else self._legacy.claim
+        claim = super().claim if self._proposer.reaches(QUEUE_OPERATIONS) else self._legacy.claim
         time_limit = self._read(stored_settings).get("time_limit", 0)
         taken = Taken(request.lease, time_limit, 0, claim(request))
         held, _ = confirmed(self, taken, request.token, began)
         return held.jobs
 
     def apply(self, event: int, jobs: events.Targets, duration: int, backoff: int) -> Any:
-        if not self._proposer.reaches(_version_for(event, duration, backoff)):
+        if not self._proposer.reaches(_capability_for(event, duration, backoff)):
             return self._legacy.apply(event, jobs, duration, backoff)
         targets = jobs if event == events.RENEW else self._storable(jobs)
         message = self._message("apply", event, targets, duration, backoff)
@@ -158,7 +158,7 @@ class ReplicatedJobStore(RuledJobStore):
     def change(
         self, id: str, token: int, fields: Mapping[str, Any] | None, delay: int, ttl: int
     ) -> Any:
-        if not self._proposer.reaches(QUEUE_VERSION):
+        if not self._proposer.reaches(QUEUE_OPERATIONS):
             return self._legacy.change(id, token, fields, delay, ttl)
         if fields and "error" in fields and not self._fits(result_size(fields)):
             fields = {**fields, "error": None}
@@ -171,7 +171,7 @@ class ReplicatedJobStore(RuledJobStore):
 
         Requires: `queue_call_jobs` accepts its payload, of `size` bytes.
         """
-        if not self._proposer.supports(QUEUE_VERSION):
+        if not self._proposer.supports(QUEUE_OPERATIONS):
             return False
         match verb, args:
             case "take", _:
@@ -181,7 +181,7 @@ class ReplicatedJobStore(RuledJobStore):
             case ("renew", _) | ("apply", [events.RENEW, *_]):
                 return True
             case "apply", [event, jobs, duration, backoff]:
-                if not self._proposer.supports(_version_for(event, duration, backoff)):
+                if not self._proposer.supports(_capability_for(event, duration, backoff)):
                     return False
             case "change", [id, token, fields, _, _]:
                 jobs = [[id, token, fields]]
@@ -239,10 +239,10 @@ class ReplicatedJobStore(RuledJobStore):
             self.jobs._backend.writes.count += 1
 
 
-def _version_for(event: int, duration: int, backoff: int) -> int:
-    """Return the first protocol version whose entries can carry this event."""
+def _capability_for(event: int, duration: int, backoff: int) -> Capability:
+    """Return what the cluster needs so that an entry can carry this event."""
     is_new = events.needs_current_rules(event, duration, backoff)
-    return CURRENT_RULES_VERSION if is_new else QUEUE_VERSION
+    return CURRENT_QUEUE_RULES if is_new else QUEUE_OPERATIONS
 
 
 def _has_work(local: EmbeddedCollection, topics: Sequence[str]) -> bool:

@@ -12,6 +12,7 @@ from typing import Any
 from velocity._core.errors import ConfigError, UnavailableError
 from velocity._core.waiting import steady_clock
 from velocity.py.cluster.node.node import Node
+from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.raft.versions import max_version_of
 from velocity.py.records.replica_check import ReplicaCheck
 
@@ -23,7 +24,7 @@ RESYNC_WAIT = 1.0  # seconds until a call returns although the resync continues
 def is_old(node: Node, name: str) -> bool:
     """Whether a member runs a release without checksums, resync and leadership transfer."""
     info = node.info_of(name)
-    return "speaks" in info and max_version_of(info) < 2
+    return "speaks" in info and not capabilities.REPLICA_CHECKS.is_in(max_version_of(info))
 
 
 def check(node: Node, timeout: float) -> list[ReplicaCheck]:

@@ -25,6 +25,7 @@ from velocity.py.cluster.conversation import NodeConversation
 from velocity.py.cluster.node.admission import admit
 from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.queue import ReplicatedJobStore
+from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.snapshot import NodeSnapshot
 from velocity.py.cluster.state.replica import Failure
 from velocity.py.cluster.writes.completions import commit_jobs, has_jobs
@@ -216,7 +217,7 @@ class ReplicatedBackend(RpcBackend):
         return local.watch(filter, since)
 
     def mark_unsharded(self, collection: Collection) -> None:
-        if self.writer.proposer.supports(3):
+        if self.writer.proposer.supports(capabilities.UNSHARDED_COLLECTIONS):
             super().mark_unsharded(collection)
 
     def conversation(self) -> NodeConversation:

@@ -20,7 +20,8 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.api.queue import job, late_claims, queue, schedules, state, transactional
 from velocity.py.api.queue.arguments import SECONDS_MAX
 from velocity.py.cluster.node.proposals import EXPIRE
-from velocity.py.cluster.raft.entries import NEWEST_VERSION, CallBatch, pack
+from velocity.py.cluster.raft.capabilities import NEWEST_VERSION
+from velocity.py.cluster.raft.entries import CallBatch, pack
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.state.fences import FENCE
 from velocity.py.cluster.state.operations import Pause

@@ -16,8 +16,7 @@ from collections.abc import Callable
 from itertools import permutations
 from typing import Any
 
-from velocity.py.cluster.raft import fragments
-from velocity.py.cluster.raft.entries import NEWEST_VERSION
+from velocity.py.cluster.raft.capabilities import FRAGMENTS, NEWEST_VERSION
 from velocity.py.cluster.raft.lag import DRIFT
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.raft.messages import Kind
@@ -312,7 +311,7 @@ class World(Invariants):
 
     def _check_progress(self) -> None:
         """A write must complete if it takes a second on each link, and if one disk hangs."""
-        if self.members.version >= fragments.VERSION:
+        if FRAGMENTS.is_in(self.members.version):
             self.slow.rates = dict.fromkeys(permutations(self.sites, 2), SLOW_RATE)
             self._complete_write(self.random.choice(self.members.all), SLOW_RATE, "slow links")
             self._finish()

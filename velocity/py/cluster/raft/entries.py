@@ -16,8 +16,8 @@ from typing import NamedTuple
 
 from velocity._core.codec import sized_join, sized_split
 from velocity._core.errors import CorruptionError
+from velocity.py.cluster.raft.capabilities import FENCES, NEWEST_VERSION, VERSIONED_ENTRIES
 
-NEWEST_VERSION = 4
 NO_DEADLINE = (1 << 63) - 1
 KEY_SIZE = 16  # the first bytes, which are the same in all copies of a batch
 
@@ -41,10 +41,10 @@ class CallBatch(NamedTuple):
 
 def pack(batch: CallBatch) -> bytes:
     session, number, floor, time, calls, version, deadline, fences = batch
-    if version == 1:
+    if not VERSIONED_ENTRIES.is_in(version):
         return sized_join(_HEAD.pack(session, number, floor, time), calls)
     head = _HEAD.pack(session | _VERSIONED, number, floor, time)
-    limits = _LIMITS.pack(deadline, fences) if version >= 3 else b""
+    limits = _LIMITS.pack(deadline, fences) if FENCES.is_in(version) else b""
     return sized_join(head + bytes([version]) + limits, calls)
 
 
@@ -59,19 +59,23 @@ def unpack(data: bytes) -> CallBatch:
         raise CorruptionError(
             "the Raft log has an entry in the format of a newer release. Upgrade this node"
         )
-    start = _LIMITS_AT + _LIMITS.size if version >= 3 else _HEAD.size + (version > 1)
+    has_limits = FENCES.is_in(version)
+    if has_limits:
+        start = _LIMITS_AT + _LIMITS.size
+    else:
+        start = _LIMITS_AT if VERSIONED_ENTRIES.is_in(version) else _HEAD.size
     calls = sized_split(data, start) if version else None
     if calls is None:
         raise CorruptionError("the Raft log has a truncated or malformed entry")
     session, number, floor, time = _HEAD.unpack_from(data)
-    limits = _LIMITS.unpack_from(data, _LIMITS_AT) if version >= 3 else ()
+    limits = _LIMITS.unpack_from(data, _LIMITS_AT) if has_limits else ()
     return CallBatch(session & ~_VERSIONED, number, floor, time, calls, version, *limits)
 
 
 def with_time(data: bytes, time: int, remaining: float = math.inf) -> bytes:
     """Return an encoded batch with another timestamp, and a deadline `remaining` seconds later."""
     stamp, start = _TIME.pack(time), _HEAD.size - _TIME.size
-    if _version_of(data) >= 3:
+    if FENCES.is_in(_version_of(data)):
         deadline = min(time + int(min(remaining * 1e9, NO_DEADLINE)), NO_DEADLINE)
         stamp += data[_HEAD.size : _LIMITS_AT] + _TIME.pack(deadline)
     return b"".join((data[:start], stamp, data[start + len(stamp) :]))

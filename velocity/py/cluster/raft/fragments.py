@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from velocity._core.loggers import logger
+from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.raft.log import DATA
 from velocity.py.cluster.raft.messages import Kind, Message, pack, unpack
 from velocity.py.runtime.threads import no_op
@@ -22,7 +23,6 @@ if TYPE_CHECKING:
     from velocity.py.cluster.raft.consensus import Consensus
 
 
-VERSION = 3  # the first protocol version with fragments
 DELAY_RATIO = 0.2  # of the election timeout; how long fragments may delay another message
 FRAGMENT_MAX = 512 << 10  # bytes, on a fast link
 
@@ -75,7 +75,9 @@ class Fragments:
         """Send a message with `size` bytes of data. If a part of it has to wait, `on_sent` is
         called when that has been sent."""
         c = self.c
-        if size <= c.timing.fragment_size or c.log.latest_members()[1].version < VERSION:
+        if size <= c.timing.fragment_size or not capabilities.FRAGMENTS.is_in(
+            c.log.latest_members()[1].version
+        ):
             c.send(peer, message)
             return
         self._sequence += 1

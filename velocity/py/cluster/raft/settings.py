@@ -11,11 +11,11 @@ from collections import Counter
 from collections.abc import Mapping
 from typing import Any
 
+from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.raft.members import Members
 
 Settings = Mapping[str, Any]
 
-SETTINGS_VERSION = 3  # the first protocol version whose leaders preserve them
 DEFAULTS: Settings = {"replication_factor": 3, "quorum_size": None, "default_consistency": "local"}
 _LEVELS = "local", "eventual", "quorum", "strong"
 
@@ -49,7 +49,7 @@ def with_settings(before: Members, members: Members) -> Members:
 
     A value on which the members merely agree again, as after one was added, changes nothing.
     """
-    if members.version < SETTINGS_VERSION:
+    if not capabilities.CLUSTER_SETTINGS.is_in(members.version):
         return members
     if not members.settings:
         return members._replace(settings=settings_of(members), agreed=_unanimous(members))

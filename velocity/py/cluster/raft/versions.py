@@ -4,8 +4,9 @@ Clusters are upgraded node by node, so a release also supports older versions. T
 newest version that both support. Entries are written in the newest version that all members can
 read, which the configuration records (`Members.version`).
 
-Any change that an older node would decode or evaluate differently requires a new version.
-Handshakes and configuration entries are not versioned: they may only gain fields.
+Any change that an older node would decode or evaluate differently requires a new version
+(capabilities.py). Handshakes and configuration entries are not versioned: they may only gain
+fields.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
 from velocity._core.errors import ConfigError
-from velocity.py.cluster.raft import entries, messages
+from velocity.py.cluster.raft import capabilities, entries, messages
 
 
 class Codec(NamedTuple):
@@ -25,7 +26,7 @@ class Codec(NamedTuple):
     pack_batch: Callable[[entries.CallBatch], bytes]
 
 
-CODECS = dict.fromkeys((1, 2, 3, 4), Codec(messages.pack, messages.unpack, entries.pack))
+CODECS = dict.fromkeys(capabilities.RELEASES, Codec(messages.pack, messages.unpack, entries.pack))
 
 
 def supported_versions() -> list[int]:

@@ -25,6 +25,7 @@ from velocity._core.errors import (
 from velocity.py.api.backend import Op
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.filtered_writes import CompiledUpdate
+from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.state.claims import ahead_of, choose
 from velocity.py.cluster.state.closed import is_deterministic
 from velocity.py.cluster.state.collections import ReplicaCollection
@@ -100,7 +101,8 @@ class Operations:
 
     def run(self, call: dict[str, Any], version: int) -> Any:
         """Return the result of a decoded call from an entry of this protocol version."""
-        if version > 1 and call["method"] in self._log_only:
+        is_closed = capabilities.CLOSED_OPERATIONS.is_in(version)
+        if is_closed and call["method"] in self._log_only:
             return self._log_only[call["method"]](*call["args"])
         try:
             parsed = parse(call)
@@ -110,7 +112,7 @@ class Operations:
                 "supports. Upgrade this node",
                 code=UNKNOWN_CALL,
             ) from None
-        if version > 1 and not is_deterministic(parsed.method.name, parsed.args, parsed.kwargs):
+        if is_closed and not is_deterministic(parsed.method.name, parsed.args, parsed.kwargs):
             # It was queued just before the cluster's protocol version changed.
             raise ConflictError(f"{parsed.method.name} must be evaluated before it is proposed")
         return execute(self._db, parsed, Session())

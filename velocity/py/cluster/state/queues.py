@@ -20,6 +20,7 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import METHODS
 from velocity.py.api.queue.documents import KEY_INDEX, SETTINGS
 from velocity.py.api.queue.store import VERBS
+from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.raft.members import REPLICA_META
 from velocity.py.cluster.state.operations import EFFECTS, LOADED
 from velocity.py.embedded.backend import engine_of
@@ -27,8 +28,6 @@ from velocity.py.embedded.collection import direct
 from velocity.py.embedded.queue import mark_rules
 from velocity.py.rpc.session import handle_of
 
-QUEUE_VERSION = 3  # of the protocol
-CURRENT_RULES_VERSION = 4  # earlier entries are applied with the rules of 0.3.0
 QUICK_JOBS = 1024  # limit on an entry that is applied within a tick
 PART_WRITES = 1 << 19  # a part of EFFECTS has fewer
 _SETTINGS = SETTINGS.encode()
@@ -48,7 +47,8 @@ def is_of_queue(call: bytes) -> bool:
 
 def sequences_of(call: dict[str, Any], payload: bytes, version: int) -> int:
     """Return a bound on the times after its own that a commit gives to jobs as their sequences."""
-    if version < QUEUE_VERSION or call["method"] not in (METHODS["commit"].wire, EFFECTS):
+    is_commit = call["method"] in (METHODS["commit"].wire, EFFECTS)
+    if not (is_commit and capabilities.QUEUE_OPERATIONS.is_in(version)):
         return 0
     parts = len(call["args"][2]) if call["method"] == EFFECTS else 0
     return len(payload) + parts * PART_WRITES if parts or b"enqueue" in payload else 0
@@ -73,7 +73,7 @@ class Queues:
     def follow_version(self, version: int) -> None:
         """Select the rules for an entry of this protocol version."""
         if version != self._version:
-            use_old_queue_rules(self._engine, version < CURRENT_RULES_VERSION)
+            use_old_queue_rules(self._engine, not capabilities.CURRENT_QUEUE_RULES.is_in(version))
             self._version = version
 
     def is_quick(self, entry: bytes, version: int, calls: Iterable[bytes]) -> bool:
@@ -106,7 +106,7 @@ class Queues:
     def have_keys(self, version: int) -> bool:
         """Whether an entry of this version must end with `unblock`."""
         self._follow_catalog()
-        return version >= QUEUE_VERSION and bool(self._keyed)
+        return bool(self._keyed) and capabilities.QUEUE_OPERATIONS.is_in(version)
 
     def unblock(self) -> None:
         """Unblock each job whose turn has come."""

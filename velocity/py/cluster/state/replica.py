@@ -38,6 +38,7 @@ from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import Backend
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import MERGE, METHODS, Access, method_names
+from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.raft.entries import CallBatch, unpack
 from velocity.py.cluster.raft.log import LogEntry
 from velocity.py.cluster.raft.members import APPLIED, MEMBERS, REPLICA_META, Members
@@ -49,7 +50,6 @@ from velocity.py.cluster.state.migrations import MIGRATE
 from velocity.py.cluster.state.operations import RECORDS, Operations, is_local
 from velocity.py.cluster.state.queues import (
     QUEUE_CALLS,
-    QUEUE_VERSION,
     Queues,
     is_of_queue,
     sequences_of,
@@ -63,7 +63,6 @@ from velocity.py.cluster.state.replica_backend import (
 )
 from velocity.py.cluster.state.sequences import (
     NUMBERING,
-    SPANS_VERSION,
     Numbering,
     after_entry,
     last_applied,
@@ -261,7 +260,7 @@ class Replica:
         if batch is not None and self.skips(batch):
             batch = None
         with self._in_entry, self._applying:
-            if batch is not None and members.version >= SPANS_VERSION:
+            if batch is not None and capabilities.SEQUENCE_SPANS.is_in(members.version):
                 self._enter_span(members.cluster, term, batch.time)
             replies = [] if batch is None else self._execute(batch, supervisor)
             sessions, writes = (self._sessions, []) if batch is None else self._record_batch(batch)
@@ -334,7 +333,8 @@ class Replica:
     def _execute(self, batch: CallBatch, supervisor: Supervisor | None) -> list[Reply]:
         """Execute the calls of a batch that are not applied yet."""
         replies: list[Reply] = [_lost_reply() for _ in range(self._calls_done)]
-        if not replies and batch.version >= 2 and batch.time < self._clock - STEP_BACK:
+        is_behind = not replies and batch.time < self._clock - STEP_BACK
+        if is_behind and capabilities.CLOCK_STEPS.is_in(batch.version):
             self._step_back(batch.time)
         self._clock = max(batch.time, self._clock)
         self.queues.follow_version(batch.version)
@@ -382,7 +382,7 @@ class Replica:
         call = _decode_call(batch.calls[done])
         if call["method"] == MERGE:
             return None
-        if call["method"] in QUEUE_CALLS and batch.version >= QUEUE_VERSION:
+        if call["method"] in QUEUE_CALLS and capabilities.QUEUE_OPERATIONS.is_in(batch.version):
             return self._execute_queue_call(call, done)
         self._clock += (sequences := sequences_of(call, batch.calls[done], batch.version))
         self._set_marker(call, done, sequences > 0 or call["method"] in (RECORDS, MIGRATE))

@@ -12,7 +12,6 @@ from velocity._core.errors import ConsistencyError
 from velocity.py.api.collection import Collection
 from velocity.py.cluster.raft.members import MEMBERS, Members, is_internal
 
-RESERVATIONS_VERSION = 3
 NAME_MAX = 255  # bytes of a collection's name
 
 

@@ -15,6 +15,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from velocity._core.engine import Engine
+from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.raft.entries import CallBatch
 
 # The ranges of sequence numbers. Those of an engine, which 0.1.0 issued, are below both.
@@ -22,7 +23,6 @@ REPLICATED_BASE = 1 << 48
 PER_NODE_BASE = 1 << 52
 CALL_BITS = 20  # an entry has fewer calls than this can count
 
-SPANS_VERSION = 3
 NUMBERING = "numbering"  # the replica's internal document with the Numbering
 GAPS_MAX = 1000  # the numbers of older spans are rejected
 # A gap takes at most one such part of the unused numbers, so these do not run out.
@@ -57,7 +57,7 @@ def last_begun(marker: Marker) -> int:
 
 def after_entry(before: int, index: int, batch: CallBatch | None, version: int) -> int:
     """Return `last_applied` after an entry. The removal of expired documents counts as a call."""
-    if version < SPANS_VERSION:
+    if not capabilities.SEQUENCE_SPANS.is_in(version):
         return sequence_of(index + 1, 0)
     return before if batch is None else before + len(batch.calls) + 2
 

@@ -13,6 +13,7 @@ from velocity._core.waiting import steady_clock
 from velocity.py.api.collection import Collection
 from velocity.py.cluster.node.admission import admit
 from velocity.py.cluster.node.node import CALL_MAX
+from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.state.closed import is_deterministic_filter, is_deterministic_update
 from velocity.py.cluster.state.operations import CLAIM
 from velocity.py.cluster.writes.contention import contended
@@ -48,7 +49,7 @@ class Claims:
         """Whether every node can evaluate a claim with these arguments."""
         validator = self._proposer.validators[collection._native_types]
         return (
-            self._proposer.supports(2)
+            self._proposer.supports(capabilities.CLOSED_OPERATIONS)
             and is_deterministic_filter(filter)
             and is_deterministic_update(update, array_filters)
             and (update is None or validator.accepts_update(update, ttl))

@@ -11,7 +11,7 @@ from velocity.py.api.backend import no_queue_rules
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import Method
 from velocity.py.cluster.node.admission import headroom
-from velocity.py.cluster.state.queues import QUEUE_VERSION
+from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.writes.writer import Writer
 from velocity.py.rpc.session import handle_of
 
@@ -25,7 +25,7 @@ def has_jobs(ops: Ops) -> bool:
 def commit_jobs(writer: Writer, method: Method, ops: Ops) -> list[int]:
     """Commit operations for which `has_jobs` holds."""
     proposer = writer.proposer
-    if not proposer.reaches(QUEUE_VERSION):
+    if not proposer.reaches(capabilities.QUEUE_OPERATIONS):
         raise no_queue_rules()
     done = [(kind, *rest) for kind, *rest in ops if kind == "done"]
     leases = proposer.node.replica.reading(lambda db: list(_lease_deletes(db, done)))

@@ -21,6 +21,7 @@ from velocity.py.api.handles import CollectionHandle
 from velocity.py.api.methods import METHODS, Call, Method
 from velocity.py.cluster.node.admission import admit
 from velocity.py.cluster.node.node import CALL_MAX
+from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.raft.members import APPLIED, REPLICA_META
 from velocity.py.cluster.state.claims import key_of
 from velocity.py.cluster.state.closed import deterministic_part
@@ -230,7 +231,7 @@ class EffectsBackend(RpcBackend):
         data = proposer.encode_ops(ops)
         if any(op[3] is not None for op in ops):
             admit(proposer.node, len(data))
-        if proposer.supports(2):
+        if proposer.supports(capabilities.CLOSED_OPERATIONS):
             since, holder = self._since or 0, self._attempts.holder
             return proposer.propose_effects(
                 data, since, self._searches, self._counts, written, holder
@@ -322,7 +323,7 @@ class EffectsCollection(CollectionHandle):
         if (
             write.limit is None
             and (write.update is None or type(update) is dict)
-            and backend.proposer.supports(3)
+            and backend.proposer.supports(capabilities.FILTERED_WRITES)
             and backend.claims.accepts(self, write.filter, update, array_filters)
             and (count := backend.write_everywhere(self, write.filter, update)) is not None
         ):

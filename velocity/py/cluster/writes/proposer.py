@@ -16,6 +16,8 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Method
 from velocity.py.cluster.node.admission import admit
 from velocity.py.cluster.node.node import CALL_MAX, Node
+from velocity.py.cluster.raft import capabilities
+from velocity.py.cluster.raft.capabilities import Capability
 from velocity.py.cluster.raft.settings import in_effect
 from velocity.py.cluster.state.effects import encode_ops
 from velocity.py.cluster.state.operations import EFFECTS, PART, PAUSE, RECORDS, Count, Named, Search
@@ -28,7 +30,6 @@ from velocity.py.wire.values import EncodeCall, call_encoder, encoded
 
 PART_SIZE = 512 << 10  # bytes of writes per entry; small enough not to delay other calls for long
 UPGRADE_WAIT, UPGRADE_POLL = 3.0, 0.02  # seconds; a new cluster also begins with version 1
-RELEASES = {2: "0.2.0", 3: "0.3.0", 4: "0.4.0"}  # the first with each protocol version
 
 
 def named(collection: Collection) -> Named:
@@ -58,15 +59,15 @@ class Proposer:
         size: int | None = in_effect(self.node.members, "quorum_size", self.config.quorum_size)
         return size
 
-    def supports(self, version: int) -> bool:
-        """Whether all nodes support the operations of this protocol version."""
-        return self.node.replica.members.version >= version
+    def supports(self, capability: Capability) -> bool:
+        """Whether all nodes have a capability."""
+        return capability.is_in(self.node.replica.members.version)
 
-    def reaches(self, version: int) -> bool:
+    def reaches(self, capability: Capability) -> bool:
         """Like `supports`, but a result of False is current. Raises UnavailableError."""
-        if not self.supports(version):
+        if not self.supports(capability):
             self.node.before_read(self.timeout)
-        return self.supports(version)
+        return self.supports(capability)
 
     def encoder(self, method: Method, collection: Collection | None, **fields: Any) -> EncodeCall:
         """Return an encoder for the calls of a method, which may have additional fields."""
@@ -77,7 +78,9 @@ class Proposer:
 
     def has_types(self, collection: Collection | None) -> bool:
         """Whether the calls of a collection, or of the database, are encoded with native types."""
-        return self.supports(3) if collection is None else collection._native_types
+        if collection is None:
+            return self.supports(capabilities.NATIVE_TYPES)
+        return collection._native_types
 
     def needs_extra_acks(self, name: str) -> bool:
         """Whether a collection's writes wait for more nodes than a majority."""
@@ -113,7 +116,7 @@ class Proposer:
 
     def encode_ops(self, ops: Sequence[Op]) -> bytes:
         """Encode conditions and writes for `propose_effects`."""
-        return encode_ops(ops, self._encode_op, in_runs=self.supports(3))
+        return encode_ops(ops, self._encode_op, in_runs=self.supports(capabilities.EFFECT_RUNS))
 
     def propose_effects(
         self,
@@ -130,24 +133,26 @@ class Proposer:
         versions: list[int] = self.propose(message, written, holder)
         return versions
 
-    def await_upgrade(self, version: int) -> bool:
-        """Return whether the cluster reaches this protocol version soon."""
+    def await_upgrade(self, capability: Capability) -> bool:
+        """Return whether the cluster has this capability soon."""
         deadline = steady_clock() + min(self.timeout, UPGRADE_WAIT)
-        while not self.supports(version) and steady_clock() < deadline:
+        while not self.supports(capability) and steady_clock() < deadline:
             time.sleep(UPGRADE_POLL)
-        return self.supports(version)
+        return self.supports(capability)
 
-    def require_upgrade(self, version: int, purpose: str) -> None:
-        """Raise ConfigError unless the cluster reaches this protocol version soon."""
-        if not self.await_upgrade(version):
+    def require_upgrade(self, capability: Capability, purpose: str) -> None:
+        """Raise ConfigError unless the cluster has this capability soon."""
+        if not self.await_upgrade(capability):
             raise ConfigError(
-                f"all nodes must run VelocityDB {RELEASES[version]} or later to {purpose}. Finish "
-                "the upgrade of the cluster, or start its missing nodes"
+                f"all nodes must run VelocityDB {capability.release} or later to {purpose}. "
+                "Finish the upgrade of the cluster, or start its missing nodes"
             )
 
     def propose_records(self, collection: Collection, documents: Any) -> None:
         """Implement `Backend.load`, in as many entries as the size of the documents requires."""
-        self.require_upgrade(2, "store documents with their versions and times")
+        self.require_upgrade(
+            capabilities.RECORD_LOADS, "store documents with their versions and times"
+        )
         records_of(documents)  # validates them
         data = encoded({"documents": documents})
         admit(self.node, len(data))
@@ -171,7 +176,7 @@ class Proposer:
 
         Returns False if another call has paused them first.
         """
-        scope = [names] if self.supports(3) else []  # otherwise all collections
+        scope = [names] if self.supports(capabilities.SCOPED_PAUSES) else []
         try:
             reply = self.propose(
                 _call(PAUSE, holder, seconds, *scope, collections=names), (), holder

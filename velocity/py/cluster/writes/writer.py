@@ -14,6 +14,7 @@ from velocity.py.api.methods import Method
 from velocity.py.api.revisions import expects_revision
 from velocity.py.cluster.node.admission import adds_data, admit
 from velocity.py.cluster.node.node import Node
+from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.state.closed import is_deterministic
 from velocity.py.cluster.writes.claims import Claims
 from velocity.py.cluster.writes.contention import Attempts, Turns
@@ -55,7 +56,8 @@ class Writer:
         """Return the result of a call. `collection` is None for a call of the database."""
         if method.commits and any(op[0] in SEARCH_CONDITIONS for op in args[0]):
             # The change counts of a commit differ between nodes. A newer client then revalidates.
-            if method.name == "commit" or not self.proposer.await_upgrade(3):
+            needed = capabilities.TRANSACTION_QUERIES
+            if method.name == "commit" or not self.proposer.await_upgrade(needed):
                 raise ConsistencyError(
                     "a transaction on replicated collections can read documents only by id, unless "
                     "the client and all nodes run VelocityDB 0.3.0 or later. Upgrade them, or use "
