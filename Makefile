@@ -185,6 +185,7 @@ procedures: build $(VENV)/.test
 # history.
 COMMIT_0.1.0 := da95c57
 COMMIT_0.2.0 := e8932e9
+COMMIT_0.3.0 := 5e9a881e
 upgrade: build $(VENV)/.test $(VENV)/.mongodb build/release-0.1.0/.built build/release-0.2.0/.built
 	VELOCITY_OLD_PYTHON=$(CURDIR)/build/release-0.1.0/.venv/bin/python \
 	VELOCITY_0_2_PYTHON=$(CURDIR)/build/release-0.2.0/.venv/bin/python \
