@@ -6,13 +6,13 @@
 #include "python/pytime.h"
 
 /* The dictionaries of append_encoded, with and without native types. Names are never removed. */
-static vel_names *key_names, *legacy_names;
+static vel_names *key_names, *non_native_names;
 static PyObject *field_name;
 
 int pykey_init(void) {
     if (!key_names) key_names = names_new();
-    if (!legacy_names) legacy_names = names_new();
-    if (!key_names || !legacy_names) {
+    if (!non_native_names) non_native_names = names_new();
+    if (!key_names || !non_native_names) {
         PyErr_NoMemory();
         return -1;
     }
@@ -78,7 +78,7 @@ int pykey_append(PyObject *value, bool descending, size_t limit, vel_buffer *out
 }
 
 PyObject *pykey_bytes(PyObject *value, bool descending, bool native_types) {
-    vel_names *names = native_types ? key_names : legacy_names;
+    vel_names *names = native_types ? key_names : non_native_names;
     uint8_t on_stack[256];
     vel_buffer key;
     PyObject *result = NULL;

@@ -35,7 +35,7 @@ from velocity.py.language.arguments import has_operators
 from velocity.py.language.id_field import ID
 from velocity.py.language.updates import Change, read_update
 from velocity.py.language.upsert import equalities, new_document
-from velocity.py.records.operation import BatchOperation, LegacyOperation, as_legacy
+from velocity.py.records.operation import BatchOperation, NonNativeOperation, as_non_native
 from velocity.py.records.results import Compare, TransactResult
 from velocity.py.values.clock import is_applying
 from velocity.py.values.equality import fields_match, is_object
@@ -199,10 +199,10 @@ def _converted(op: BatchOperation, default: Default, native_types: bool) -> Batc
     if (made := plain(given, default, native_types)) is given:
         return op
     op = replace(op, fields=made[0], filter=made[1], array_filters=made[2])
-    return op if native_types else as_legacy(op)
+    return op if native_types else as_non_native(op)
 
 
-def _check_legacy(collection: Collection) -> None:
+def _check_non_native(collection: Collection) -> None:
     if collection._native_types:
         raise collection_dropped_error(collection.name, "replaced during the call")
 
@@ -263,8 +263,8 @@ def apply_batch(db: VelocityDB, operations: Iterable[BatchOperation]) -> list[in
 def _without_reading(db: VelocityDB, op: BatchOperation) -> Op:
     """Convert an operation to one that the core applies. Raises EditDeclinedError."""
     collection = db._handle(op.collection)
-    if type(op) is LegacyOperation:
-        _check_legacy(collection)
+    if type(op) is NonNativeOperation:
+        _check_non_native(collection)
     if not op.reads:
         return _OP_KINDS[op.kind], collection, op.id, op.fields, op.ttl, None
     is_by_id = op.filter is None and op.array_filters is None
@@ -281,8 +281,8 @@ def apply_plain(db: VelocityDB, batch: list[BatchOperation], checks: list[Op]) -
         nonlocal position
         for op in interruptible(batch):
             collection = db._handle(op.collection)
-            if type(op) is LegacyOperation:
-                _check_legacy(collection)
+            if type(op) is NonNativeOperation:
+                _check_non_native(collection)
             yield _OP_KINDS[op.kind], collection, op.id, op.fields, op.ttl, None
             position += 1
 
@@ -342,8 +342,8 @@ def perform(transaction: BatchTransaction, operations: list[BatchOperation]) -> 
                 is_last = position == last_filters[op.collection]
                 count = transaction.write_matches(op, position, ids if is_last else None)
                 results.append(_upsert(transaction, op) if op.upsert and not count else count)
-            if type(op) is LegacyOperation:  # last, since each step has looked the collection up
-                _check_legacy(transaction._handle(op.collection))
+            if type(op) is NonNativeOperation:  # last, since each step has looked the collection up
+                _check_non_native(transaction._handle(op.collection))
         except VelocityError as error:
             raise error.amend(position=position) from None
     return results

@@ -44,8 +44,8 @@ from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.enums import Consistency
 from velocity.py.records.results import Health, Stats, known_fields
 from velocity.py.rpc.backend import RpcBackend, RpcCollection, named_ops
-from velocity.py.rpc.legacy_operations import legacy_field
 from velocity.py.rpc.mixed_calls import MIXED, converted, is_mixed, needs_conversion
+from velocity.py.rpc.non_native_operations import non_native_field
 from velocity.py.rpc.requests import with_lists
 from velocity.py.rpc.snapshot_backend import token_of, warn_of_live_read
 from velocity.py.rpc.snapshots import lost_snapshot
@@ -203,7 +203,7 @@ class RemoteBackend(RpcBackend):
                 call["snapshot"] = token
         if self.default is not None:
             if method.takes_operations:
-                call |= legacy_field(args, kwargs)
+                call |= non_native_field(args, kwargs)
             args, kwargs = shielded_call(args, kwargs)
         if kwargs:
             call["kwargs"] = dict(kwargs)

@@ -38,7 +38,7 @@ def to_field_value(value: Any) -> Any:
     raise InputError(f"unsupported type {type(value).__name__}: {value!r:.80}")
 
 
-def legacy_value(value: Any) -> Any:
+def non_native_value(value: Any) -> Any:
     """Convert a value for a collection without native types. Raises InputError."""
     if isinstance(value, dt.datetime):
         return value if value.tzinfo else value.isoformat(" ")
@@ -47,8 +47,8 @@ def legacy_value(value: Any) -> Any:
     if isinstance(value, Decimal):
         return number(value)
     if isinstance(value, dict):
-        return {name: legacy_value(item) for name, item in value.items()}
-    return list(map(legacy_value, value)) if isinstance(value, list) else value
+        return {name: non_native_value(item) for name, item in value.items()}
+    return list(map(non_native_value, value)) if isinstance(value, list) else value
 
 
 def object_of(pairs: Sequence[tuple[Any, Any]]) -> dict[str, Any]:

@@ -25,12 +25,13 @@ _MONGODB = {
     if name in ("$date", "$oid", "$uuid", "$binary", "$numberInt", "$numberLong", "$numberDouble")
 }
 ALL_WRAPPERS: Wrappers = {**_MONGODB, **NATIVE_WRAPPERS}
-_LEGACY: Wrappers = {**WRAPPERS, "$time": parse_any_time}  # the collection's error has the remedy
+# The collection's error has the remedy for a $time.
+_NON_NATIVE: Wrappers = {**WRAPPERS, "$time": parse_any_time}
 
 
 def document_wrappers(native_types: bool) -> Wrappers:
     """Return the wrappers of a document. Without native types, MongoDB's are ordinary objects."""
-    return ALL_WRAPPERS if native_types else _LEGACY
+    return ALL_WRAPPERS if native_types else _NON_NATIVE
 
 
 def query_wrappers(native_types: bool) -> Wrappers:

@@ -14,7 +14,7 @@ from velocity._core.errors import QueryError, VelocityError
 from velocity._core.loggers import logger
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import WIRE_METHODS, Method, Target
-from velocity.py.rpc.legacy_operations import LEGACY, mark_legacy
+from velocity.py.rpc.non_native_operations import NON_NATIVE, mark_non_native
 from velocity.py.rpc.session import HANDLERS, Session, handle_of
 from velocity.py.rpc.snapshot_backend import RpcSnapshotCollection, check_in_snapshot
 from velocity.py.rpc.snapshots import ServedSnapshot
@@ -54,8 +54,8 @@ def parse(message: dict[str, Any]) -> WireCall:
         )
     if collection is not None:
         collection = parse_collection(collection)
-    if LEGACY in message:
-        mark_legacy(message[LEGACY], args, kwargs)
+    if NON_NATIVE in message:
+        mark_non_native(message[NON_NATIVE], args, kwargs)
     timeout = kwargs.pop("timeout", None) if method.bounded else None
     return WireCall(method, collection, args, kwargs, timeout, message.get("snapshot"))
 

@@ -20,7 +20,7 @@ from velocity.py.api.backend import Backend
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Method, method_names
 from velocity.py.api.pipeline_operands import plain_pipeline
-from velocity.py.records.operation import BatchOperation, as_legacy
+from velocity.py.records.operation import BatchOperation, as_non_native
 from velocity.py.records.results import Compare
 from velocity.py.rpc.requests import Arguments
 from velocity.py.values.native import has_native, is_decimal, is_naive
@@ -113,7 +113,7 @@ class _Operations:
             return item
         values = {key: self._value(name, given[key]) for key in _VALUES if key in given}
         if isinstance(item, BatchOperation) and self._looked_up.get(name) is False:
-            item = as_legacy(item)
+            item = as_non_native(item)
         return {**item, **values} if isinstance(item, Mapping) else replace(item, **values)
 
     def _value(self, name: str, value: Any) -> Any:

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple, get_args, get_origin
 from velocity.py.schema.model_fields import declared_fields, hints_of, is_qualified, is_typed_dict
 from velocity.py.schema.models import UNIONS, Reader, value_reader
 from velocity.py.schema.places import Place
-from velocity.py.schema.stored import LEGACY, codec_of, is_pydantic
+from velocity.py.schema.stored import NON_NATIVE, codec_of, is_pydantic
 from velocity.py.values.equality import copied, values_equal
 
 COMPUTED = object()  # the default of a field whose factory may return any value
@@ -136,7 +136,7 @@ class FieldRule:
         They must not overwrite a value that may come from an attribute that is not stored, such as
         the hash of an excluded password.
         """
-        place = Place([self.kind], LEGACY)
+        place = Place([self.kind], NON_NATIVE)
         return place.has_computed and not place.has_unstored
 
     def walk(self, path: str) -> Iterator[tuple[FieldRule, str, FieldRule | None]]:

@@ -95,7 +95,7 @@ class Form(Encoder):
         if self.native_types and isinstance(value, timedelta):
             return lambda value, json: seconds_of(value) if json is FOREIGN else value
         if isinstance(value, datetime):
-            return _legacy_datetime
+            return _non_native_datetime
         if is_pydantic(kind):
             dump = codec_of(kind).dump
             return lambda value, json: self.with_seconds(dump(value, self))
@@ -150,17 +150,17 @@ class Form(Encoder):
         return json if is_given else _json_form(dict.fromkeys(fields), INFER)
 
 
-LEGACY, NATIVE = Form(None, False), Form(None, True)
+NON_NATIVE, NATIVE = Form(None, False), Form(None, True)
 
 
 def form_of(default: Default | None, native_types: bool) -> Form:
     """Return a form. Those without a `default` are shared, and with them their encoders."""
     if default is not None:
         return Form(default, native_types)
-    return NATIVE if native_types else LEGACY
+    return NATIVE if native_types else NON_NATIVE
 
 
-def _legacy_datetime(value: datetime, json: Any) -> Any:
+def _non_native_datetime(value: datetime, json: Any) -> Any:
     return value.isoformat() if value.tzinfo is None and json is not FOREIGN else value
 
 
@@ -284,7 +284,7 @@ class PydanticCodec:
 
             with suppress(TypeError, ValueError):
                 made = validator.validate_json(to_json(value), **self._validation)
-                if any(self.dump_field(name, made, form) == value for form in (LEGACY, NATIVE)):
+                if any(self.dump_field(name, made, form) == value for form in (NON_NATIVE, NATIVE)):
                     return made
         return validator.validate_python(value, strict=False, **self._validation)
 
@@ -383,9 +383,9 @@ class PydanticCodec:
 
     def _is_better(self, from_json: Any, from_python: Any, value: Any) -> bool:
         """Whether to prefer the result of JSON mode. It may have made a string of a datetime."""
-        if any(self._usual_form(from_json, form) == value for form in (LEGACY, NATIVE)):
+        if any(self._usual_form(from_json, form) == value for form in (NON_NATIVE, NATIVE)):
             return True
-        return is_stored_form(value) and self._usual_form(from_python, LEGACY) != value
+        return is_stored_form(value) and self._usual_form(from_python, NON_NATIVE) != value
 
     def _restores(self, value: Any, instance: Any) -> bool:
         try:

@@ -12,7 +12,7 @@ from typing import Any
 from velocity._core.errors import ConfigError, NotFoundError, QueryError, SchemaError
 from velocity.py.api.database import VelocityDB
 from velocity.py.rpc.dispatch import Execute, WireCall
-from velocity.py.rpc.legacy_operations import mark_legacy
+from velocity.py.rpc.non_native_operations import mark_non_native
 from velocity.py.rpc.session import Session
 from velocity.py.server.requirements import requirements
 from velocity.py.wire.native_types import is_native_number
@@ -48,7 +48,7 @@ def execute_without_types(
             if db._handle(name).native_types:
                 raise upgrade_required(name)
     if call.method.takes_operations:
-        mark_legacy(names, call.args, call.kwargs)
+        mark_non_native(names, call.args, call.kwargs)
     result = execute(db, call, session)
     if call.method.name in _RETURN_NUMBERS and is_native_number(result):
         raise upgrade_required(*call.args[:1])

@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Any
 
 from velocity._core.suggestions import did_you_mean
-from velocity.py.formats.conversion import legacy_value
+from velocity.py.formats.conversion import non_native_value
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.options import types_option
 from velocity.py.formats.spelling import option
@@ -43,7 +43,7 @@ class IdFields:
             if len(matches) != 1:
                 raise InputError(_missing_id_field(name, plain))
             name = matches[0]
-        id = legacy_value(fields[name])
+        id = non_native_value(fields[name])
         if isinstance(id, datetime) and len(self._names) > 1:
             return id.isoformat()
         kind = dict if isinstance(plain.get(name), dict) else type(id)  # a wrapper has any type

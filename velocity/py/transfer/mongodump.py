@@ -13,7 +13,7 @@ from zipfile import ZipFile
 from velocity._core.errors import QueryError, SchemaError
 from velocity.py.formats.archives import extracted
 from velocity.py.formats.compressions import decompressed
-from velocity.py.formats.conversion import legacy_value
+from velocity.py.formats.conversion import non_native_value
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.extended_json import extended_wrappers
 from velocity.py.formats.json_text import from_plain
@@ -85,7 +85,7 @@ def _define(
     try:
         index = from_plain(index, extended_wrappers(Notes([])))
         fields, unique, where = _definition(
-            index if collection.native_types else legacy_value(index), rename
+            index if collection.native_types else non_native_value(index), rename
         )
         if (fields, unique, where) in [
             (list(i.fields), i.unique, i.where) for i in collection.indexes

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from velocity._core.suggestions import did_you_mean
 from velocity._core.usage import advisory
 from velocity.py.api.collection import Collection
-from velocity.py.formats.conversion import legacy_value, number
+from velocity.py.formats.conversion import non_native_value, number
 from velocity.py.formats.csv.inference import Notation
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.notes import Notes, quoted
@@ -223,7 +223,7 @@ class Plan:
         if options.timezone and isinstance(value, datetime) and value.tzinfo is None:
             if options.type_of(name) != "naive_time":
                 return self._in_zone(name, value, options.timezone)
-        return value if options.native_types else legacy_value(value)
+        return value if options.native_types else non_native_value(value)
 
     def _in_zone(self, name: str, value: datetime, zone: tzinfo) -> datetime:
         first, second = (

@@ -13,7 +13,7 @@ from typing import Any
 
 from velocity.py.api.queue.recognition import queue_fields
 from velocity.py.formats.column_names import RECORD
-from velocity.py.formats.conversion import legacy_value
+from velocity.py.formats.conversion import non_native_value
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.excel.workbooks import CELL_MAX
 from velocity.py.formats.json_text import NATIVE_WRAPPERS
@@ -65,7 +65,11 @@ def restored(row: InputDocument, native_types: bool) -> InputDocument:
     """Return the document of a queue that a plain document stands for, or else that itself."""
     document = _recorded(row) if isinstance(row.fields.get(RECORD), str) else None
     if document is not None:
-        return document if native_types else document._replace(fields=legacy_value(document.fields))
+        return (
+            document
+            if native_types
+            else document._replace(fields=non_native_value(document.fields))
+        )
     fields = queue_fields(row.id, row.fields)
     return row if fields is None else row._replace(fields=fields)
 

@@ -7,7 +7,7 @@ from datetime import date
 from decimal import Decimal
 from typing import Any
 
-from velocity.py.formats.conversion import Literal, legacy_value
+from velocity.py.formats.conversion import Literal, non_native_value
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.options import ReadOptions
 from velocity.py.formats.tabular.cells import amount_shape, iso_shape, text_of
@@ -143,4 +143,4 @@ class _Field:
 
 
 def _text(value: Any) -> str:
-    return str(text_of(value if isinstance(value, Decimal) else legacy_value(value)))
+    return str(text_of(value if isinstance(value, Decimal) else non_native_value(value)))

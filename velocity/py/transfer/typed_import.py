@@ -21,7 +21,7 @@ from velocity.py.api import columns
 from velocity.py.api.bulk import put_in_chunks
 from velocity.py.api.collection import Collection
 from velocity.py.api.typed.collection import TypedCollection
-from velocity.py.formats.conversion import legacy_value
+from velocity.py.formats.conversion import non_native_value
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.options import ReadOptions, TargetType
 from velocity.py.formats.spelling import keyword_spelling
@@ -118,7 +118,7 @@ class _Model:
         declared = {name: value for name, value in fields.items() if name in self.types}
         others = {name: value for name, value in fields.items() if name not in declared}
         if not typed.untyped.native_types:
-            others = legacy_value(others)
+            others = non_native_value(others)
         given = stored_object(self._root, declared, False) | others
         # As the replaced document, the row makes the write keep the fields that the model lacks.
         replaced = partial(Document, fields=given)

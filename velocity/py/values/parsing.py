@@ -1,4 +1,4 @@
-"""Converts the values of legacy collections to native types, without loss.
+"""Converts the values of a collection without native types to native ones, without loss.
 
 Each function returns a value of its own type unchanged, and raises ValueError for one that it
 cannot convert. Replicas must agree, so the syntax is fixed here: that of `fromisoformat` depends on

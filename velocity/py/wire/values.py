@@ -30,7 +30,7 @@ from velocity._core.foreign import Default, plain
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.enums import Consistency, StorageMode
 from velocity.py.records.index_info import IndexInfo
-from velocity.py.records.operation import BatchOperation, LegacyOperation
+from velocity.py.records.operation import BatchOperation, NonNativeOperation
 from velocity.py.records.query import Query
 from velocity.py.records.results import (
     CASRequest,
@@ -180,7 +180,7 @@ def _mark(
         return known(value)
     if isinstance(value, Enum) and kind.__name__ in _CHOICES:
         return ["choice", kind.__name__, value.value]
-    if kind is LegacyOperation:  # see rpc/legacy_operations.py
+    if kind is NonNativeOperation:  # see rpc/non_native_operations.py
         kind = BatchOperation
     if kind in _FIELDS:
         named = {name: getattr(value, name) for name in _FIELDS[kind]}

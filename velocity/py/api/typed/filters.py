@@ -9,7 +9,7 @@ from typing import Any
 
 from velocity._core.errors import QueryError
 from velocity._core.foreign import LIST_OPERATORS, as_list
-from velocity.py.api.typed import legacy
+from velocity.py.api.typed import non_native
 from velocity.py.api.typed.expressions import ordinary
 from velocity.py.api.typed.scope import Scope, limits_depth, range_bound, require_order
 from velocity.py.language.arguments import BRANCHES, has_operators, sort_of
@@ -49,14 +49,14 @@ def stored_filter(scope: Scope, filter: Any, literal: bool = False) -> Any:
                 made[path] = condition
             if isinstance(value, Decimal) and has_operators(condition):
                 if "." not in path and place.element is place:  # they could mislead the `$`
-                    more.append(legacy.bounds(path, value))
+                    more.append(non_native.bounds(path, value))
     return {"$and": [made, *more]} if more else made
 
 
 def stored_condition(scope: Scope, path: str, place: Place, given: Any, literal: bool) -> Any:
     """Return the condition on one field: a value, a pattern or operators."""
     if not has_operators(given):
-        spellings = None if literal else legacy.spellings(path, place, given)
+        spellings = None if literal else non_native.spellings(path, place, given)
         return _operand(place, given) if spellings is None else {"$in": spellings}
     made: dict[str, Any] = {}
     for operator, value in given.items():
@@ -67,7 +67,7 @@ def stored_condition(scope: Scope, path: str, place: Place, given: Any, literal:
         elif operator == "$elemMatch":
             made[operator] = element_condition(scope, path, place, value, literal)
         elif operator in ("$eq", "$ne"):
-            spellings = None if literal else legacy.spellings(path, place, value)
+            spellings = None if literal else non_native.spellings(path, place, value)
             if spellings is None:
                 made[operator] = _operand(place, value)
             else:
@@ -110,7 +110,7 @@ def _listed(
     for value in values:
         if has_operators(value):  # $elemMatch in $all
             made.append(stored_condition(scope, path, place, value, literal))
-        elif literal or (spellings := legacy.spellings(path, place, value)) is None:
+        elif literal or (spellings := non_native.spellings(path, place, value)) is None:
             made.append(_operand(place, value))
         elif operator == "$all":
             made.append(spellings[0])

@@ -10,7 +10,7 @@ from functools import wraps
 from typing import Any, ParamSpec
 
 from velocity._core.errors import QueryError
-from velocity.py.api.typed.legacy import USE_NATIVE_TYPES, remedy
+from velocity.py.api.typed.non_native import USE_NATIVE_TYPES, remedy
 from velocity.py.api.typed.shapes import Shaped, place_of
 from velocity.py.language.id_field import ID
 from velocity.py.schema.binding import Binding

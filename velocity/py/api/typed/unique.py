@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from decimal import Decimal
 from typing import Any
 
-from velocity.py.api.typed.legacy import remedy
+from velocity.py.api.typed.non_native import remedy
 from velocity.py.language.arguments import BRANCHES
 from velocity.py.schema.coercion import stored_value
 from velocity.py.schema.field_rules import FieldRule

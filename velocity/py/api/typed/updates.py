@@ -12,7 +12,7 @@ from velocity._core.errors import QueryError
 from velocity._core.foreign import fields_of
 from velocity.py.api.typed.expressions import stored_order
 from velocity.py.api.typed.filters import element_condition, stored_filter
-from velocity.py.api.typed.legacy import reject_decimals
+from velocity.py.api.typed.non_native import reject_decimals
 from velocity.py.api.typed.patches import patch_fields
 from velocity.py.api.typed.pipelines import stored_pipeline
 from velocity.py.api.typed.scope import Scope, limits_depth, rejects_time_zones, require_order

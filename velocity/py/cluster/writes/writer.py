@@ -31,7 +31,7 @@ from velocity.py.language.projections import returned_part
 from velocity.py.records.operation import BatchOperation
 from velocity.py.records.results import Compare
 from velocity.py.rpc.dispatch import WireCall, execute
-from velocity.py.rpc.legacy_operations import LEGACY, legacy_field, mark_legacy
+from velocity.py.rpc.non_native_operations import NON_NATIVE, mark_non_native, non_native_field
 from velocity.py.rpc.session import Session
 from velocity.py.wire.frames import MESSAGE_MAX
 from velocity.py.wire.native_types import is_native_number
@@ -76,7 +76,7 @@ class Writer:
             else:
                 return self.write_deterministic(method, collection, message)
         if (default := self.proposer.config.default) is not None:  # once, as a client does
-            head = legacy_field(args, kwargs)
+            head = non_native_field(args, kwargs)
             encode = call_encoder(head, default, MESSAGE_MAX, self.proposer.has_types(collection))
             args, kwargs = arguments_of(encode((*args,), {**kwargs}))
         try:
@@ -118,7 +118,7 @@ class Writer:
         args: Sequence[Any],
         kwargs: Mapping[str, Any],
     ) -> bytes:
-        head = legacy_field(args, kwargs) if method.takes_operations else {}
+        head = non_native_field(args, kwargs) if method.takes_operations else {}
         return self.proposer.encoder(method, collection, **head)((*args,), dict(kwargs))
 
     def _propose_call(
@@ -160,8 +160,8 @@ def arguments_of(message: bytes) -> tuple[list[Any], dict[str, Any]]:
     """Return the arguments of an encoded call, as every node will decode them."""
     call = decoded(message)
     args, kwargs = call["args"], call.get("kwargs", {})
-    if LEGACY in call:
-        mark_legacy(call[LEGACY], args, kwargs)
+    if NON_NATIVE in call:
+        mark_non_native(call[NON_NATIVE], args, kwargs)
     return args, kwargs
 
 

@@ -14,7 +14,7 @@ from velocity._core.errors import SchemaError
 from velocity._core.usage import warn_application
 from velocity.py.formats.arrow.reader import documents, slices
 from velocity.py.formats.arrow.values import Convert, Converters
-from velocity.py.formats.conversion import legacy_value
+from velocity.py.formats.conversion import non_native_value
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.notes import Notes
 from velocity.py.formats.options import ReadOptions
@@ -125,7 +125,7 @@ class ConvertedStream:
             if self._zone is None and not self._native_types:
                 raise InputError(_NO_ZONE)
             return value.replace(tzinfo=self._zone)
-        return value if self._native_types else legacy_value(value)
+        return value if self._native_types else non_native_value(value)
 
 
 class _Capsule(NamedTuple):

@@ -1,4 +1,4 @@
-"""Carries LegacyOperations in a call, as a field with the names of their collections.
+"""Carries NonNativeOperations in a call, as a field with the names of their collections.
 
 Earlier releases ignore that field, and receive ordinary operations.
 """
@@ -9,22 +9,22 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from velocity._core.errors import QueryError
-from velocity.py.records.operation import BatchOperation, LegacyOperation, as_legacy
+from velocity.py.records.operation import BatchOperation, NonNativeOperation, as_non_native
 
-LEGACY = "legacy"
+NON_NATIVE = "legacy"  # the name of the field in the protocol
 
 
-def legacy_field(args: Sequence[Any], kwargs: Mapping[str, Any]) -> dict[str, list[str]]:
+def non_native_field(args: Sequence[Any], kwargs: Mapping[str, Any]) -> dict[str, list[str]]:
     """Return the field for the arguments of `batch` or `transact`, if they need it."""
     lists = (each for each in (*args, *kwargs.values()) if type(each) is list)
-    names = {op.collection for each in lists for op in each if type(op) is LegacyOperation}
-    return {LEGACY: sorted(names)} if names else {}
+    names = {op.collection for each in lists for op in each if type(op) is NonNativeOperation}
+    return {NON_NATIVE: sorted(names)} if names else {}
 
 
-def mark_legacy(names: object, args: list[Any], kwargs: dict[str, Any]) -> None:
+def mark_non_native(names: object, args: list[Any], kwargs: dict[str, Any]) -> None:
     """Replace the operations on these collections, in the decoded arguments of a call."""
     if not isinstance(names, list) or not all(isinstance(name, str) for name in names):
-        raise QueryError(f"malformed request: {LEGACY} must be a list of collection names")
+        raise QueryError(f"malformed request: {NON_NATIVE} must be a list of collection names")
     known = set(names)
 
     def is_named(op: Any) -> bool:
@@ -33,7 +33,7 @@ def mark_legacy(names: object, args: list[Any], kwargs: dict[str, Any]) -> None:
     def marked(items: Any) -> Any:
         if not isinstance(items, Iterable) or not any(map(is_named, items)):
             return items
-        return [as_legacy(op) if is_named(op) else op for op in items]
+        return [as_non_native(op) if is_named(op) else op for op in items]
 
     args[:] = map(marked, args)
     kwargs.update({name: marked(each) for name, each in kwargs.items()})
