@@ -1410,6 +1410,7 @@ class TLSFilter:
 ON_ENDED: int
 ON_WARNING: int
 ON_ACCEPTED: int
+ON_RELAY: int
 ON_BURST: int
 
 class Roles:
@@ -1456,6 +1457,8 @@ class Request:
         """Begin the next request of a burst. After 1 MiB of replies, the rest comes again later."""
     def secure(self, context: TLSContext) -> None:
         """For ON_ACCEPTED: give the connection a TLS filter."""
+    def ask_for_relay(self) -> None:
+        """For ON_ACCEPTED: let Python terminate TLS. An ON_RELAY follows, with the sockets."""
     def take_sockets(self) -> list[int]:
         """Take ownership of the descriptor of a PEER, or of the two that a relay connects."""
     def take_filter(self) -> TLSFilter | None:
@@ -1487,7 +1490,6 @@ class SocketServer:
         stall_timeout: float,
         handshake_timeout: float,
         handshakes_max: int,
-        relays: bool,
         forwards: bool,
         marks: memoryview | None,
         welcome: bytes,

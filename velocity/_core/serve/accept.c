@@ -70,7 +70,7 @@ static int accept_one(vel_server *s, vel_connection *c, uint32_t listener) {
     return 0;
 }
 
-bool accept_relay(vel_connection *c, vel_arrival *to) {
+bool accept_relay(vel_server *s, vel_connection *c, vel_arrival *to) {
     int pair[2];
     fork_lock();
     bool created = !socketpair(AF_UNIX, SOCK_STREAM, 0, pair);
@@ -82,7 +82,10 @@ bool accept_relay(vel_connection *c, vel_arrival *to) {
         atomic_set_release(&c->fd, pair[0]);
     }
     fork_unlock();
-    return created;
+    if (!created) return false;
+    poller_remove(s->poller, to->socket, key_of(s, c));
+    to->relayed = true;
+    return poller_watch(s->poller, c->fd, key_of(s, c), c->watched, false);
 }
 
 /* --- limits ----------------------------------------------------------------------------------- */

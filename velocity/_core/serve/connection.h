@@ -164,7 +164,7 @@ void accept_all(vel_server *s, uint32_t listener);
 /* End a pause, if it is due. */
 void accept_resume(vel_server *s);
 /* Replace a new connection's socket with one of a socket pair. The arrival gets the other two. */
-bool accept_relay(vel_connection *c, vel_arrival *to);
+bool accept_relay(vel_server *s, vel_connection *c, vel_arrival *to);
 
 /* handshake.c. The first two return false if a resource is exhausted. */
 /* Request TLS for a new connection. Python has the certificates, and reloads them. */

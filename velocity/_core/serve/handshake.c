@@ -36,7 +36,15 @@ static void admit(vel_server *s, vel_connection *c) {
 bool handshake_secure(vel_server *s, vel_connection *c) {
     vel_job *job = event_of(c, &(vel_message){.kind = EVENT_ACCEPTED});
     if (!job) return false;
-    if (s->options.relays && !accept_relay(c, job->arrival)) {
+    await_reply(s, c, job, STAGE_SECURING);
+    return true;
+}
+
+/* Give the client's socket to Python, and serve a socket that leads to its relay instead. */
+static bool begin_relay(vel_server *s, vel_connection *c) {
+    vel_job *job = event_of(c, &(vel_message){.kind = EVENT_RELAY});
+    if (!job) return false;
+    if (!accept_relay(s, c, job->arrival)) {
         job_free(job);
         return false;
     }
@@ -108,10 +116,12 @@ bool handshake_receive(vel_server *s, vel_connection *c, const vel_message *m) {
 }
 
 void handshake_continue(vel_server *s, vel_connection *c, vel_job *job) {
-    if (c->stage == STAGE_SECURING) {
+    if (c->stage == STAGE_SECURING && job->arrival->wants_relay) {
+        if (!begin_relay(s, c)) c->stage = STAGE_GONE;
+    } else if (c->stage == STAGE_SECURING) {
         c->tls = job->arrival->tls;
         job->arrival->tls = NULL;
-        c->stage = c->tls || s->options.relays ? STAGE_NEW : STAGE_GONE;
+        c->stage = c->tls || job->arrival->relayed ? STAGE_NEW : STAGE_GONE;
     } else if (c->stage == STAGE_HANDSHAKE && job->kind == FRAME_WELCOME) {
         c->roles = job->roles;
         admit(s, c);

@@ -14,6 +14,8 @@
 typedef struct {
     char origin[ORIGIN_SIZE];  /* describes the client, for log output */
     bool secured;              /* its listener requires TLS */
+    bool wants_relay;          /* from Python, which will terminate TLS itself */
+    bool relayed;              /* the connection's socket leads to `relay` */
     vel_buffer names;          /* from tls_peer_names */
     int socket, relay;         /* for Python to take (server.h), or -1 */
     vel_tls *tls;              /* from or to Python, or NULL */

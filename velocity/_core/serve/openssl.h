@@ -40,7 +40,8 @@ struct ossl_init_settings_st;
     X(SSL_VERIFY_PEER, 1) \
     X(TLS1_3_VERSION, 0x304) \
     X(TLSEXT_NAMETYPE_host_name, 0) \
-    X(X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS, 4)
+    X(X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS, 4) \
+    X(X509_V_FLAG_PARTIAL_CHAIN, 0x80000)
 
 #define OPENSSL_FUNCTIONS(X) \
     X(int, ASN1_STRING_to_UTF8, unsigned char **, const ASN1_STRING *) \
@@ -63,6 +64,7 @@ struct ossl_init_settings_st;
     X(int, SSL_CTX_check_private_key, const SSL_CTX *) \
     X(long, SSL_CTX_ctrl, SSL_CTX *, int, long, void *) \
     X(void, SSL_CTX_free, SSL_CTX *) \
+    X(X509_VERIFY_PARAM *, SSL_CTX_get0_param, SSL_CTX *) \
     X(int, SSL_CTX_load_verify_locations, SSL_CTX *, const char *, const char *) \
     X(SSL_CTX *, SSL_CTX_new, const SSL_METHOD *) \
     X(void, SSL_CTX_set_default_passwd_cb, SSL_CTX *, int (*)(char *, int, int, void *)) \
@@ -90,6 +92,7 @@ struct ossl_init_settings_st;
     X(int, X509_NAME_get_index_by_NID, const X509_NAME *, int, int) \
     X(int, X509_VERIFY_PARAM_set1_host, X509_VERIFY_PARAM *, const char *, size_t) \
     X(int, X509_VERIFY_PARAM_set1_ip, X509_VERIFY_PARAM *, const unsigned char *, size_t) \
+    X(int, X509_VERIFY_PARAM_set_flags, X509_VERIFY_PARAM *, unsigned long) \
     X(void, X509_VERIFY_PARAM_set_hostflags, X509_VERIFY_PARAM *, unsigned int) \
     X(void *, X509_get_ext_d2i, const X509 *, int, int *, int *) \
     X(X509_NAME *, X509_get_subject_name, const X509 *) \

@@ -47,7 +47,6 @@ typedef struct {
     int sockets[SERVER_SOCKETS_MAX];   /* listening; -1: closed */
     bool secured[SERVER_SOCKETS_MAX];  /* whether each requires TLS */
     uint32_t socket_count;
-    bool relays;              /* Python terminates TLS, because OpenSSL is not loaded */
     bool forwards;            /* all requests go to Python */
     vel_buffer refusals[REFUSALS];
     int64_t stall_timeout;    /* ns for which a client may stall in a message or read no replies */
@@ -77,7 +76,8 @@ typedef enum { SERVER_CALLS, SERVER_CONTROL } server_queue;
 enum {
     EVENT_ENDED = 128,  /* a connection has closed */
     EVENT_WARNING,      /* to be logged: the payload is the event, a newline and the cause */
-    EVENT_ACCEPTED,     /* a connection needs `tls`, or a relay from `socket` to `relay` */
+    EVENT_ACCEPTED,     /* a connection needs `tls` or `wants_relay` */
+    EVENT_RELAY,        /* follows `wants_relay`: it needs a relay from `socket` to `relay` */
     EVENT_BURST
 };
 

@@ -35,6 +35,9 @@ static bool configure(SSL_CTX *c, const char *ca, const char *cert, const char *
     openssl.SSL_CTX_set_default_passwd_cb(c, no_password);
     openssl.SSL_CTX_set_verify(c, OSSL_SSL_VERIFY_PEER | OSSL_SSL_VERIFY_FAIL_IF_NO_PEER_CERT,
                                NULL);
+    /* Each certificate in `ca` is a trust anchor, even if it is not self-signed. */
+    openssl.X509_VERIFY_PARAM_set_flags(openssl.SSL_CTX_get0_param(c),
+                                        OSSL_X509_V_FLAG_PARTIAL_CHAIN);
     /* Without tickets no session is resumed, so each handshake verifies a certificate. */
     return openssl.SSL_CTX_set_num_tickets(c, 0) == 1 &&
            openssl.SSL_CTX_ctrl(c, OSSL_SSL_CTRL_SET_MIN_PROTO_VERSION, OSSL_TLS1_3_VERSION,

@@ -10,7 +10,7 @@ from velocity._core.foreign import Default
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.registry import ConnectOptions, backend_for_addresses, backend_for_url
 from velocity.py.config.settings import flag_setting, seconds_setting
-from velocity.py.config.tls import TLSConfig, tls_setting
+from velocity.py.config.tls import TLSConfig, is_overridden, tls_setting
 from velocity.py.wire.addresses import UNIX
 
 TOKEN_MAX = 2048  # bytes; a token must fit in HELLO
@@ -38,9 +38,9 @@ def _anchored(
     addresses: tuple[str, ...], options: ConnectOptions
 ) -> tuple[tuple[str, ...], ConnectOptions]:
     """Return equivalents that do not depend on the working directory."""
-    if (tls := options.tls) is not None:
+    if (tls := options.tls) is not None and not is_overridden(tls, server=False):
         ca, cert, key = map(os.path.abspath, tls._paths())
-        options = replace(options, tls=replace(tls, ca=ca, cert=cert, key=key))
+        options = replace(options, tls=TLSConfig(ca, cert, key, tls.check_hostname))
     anchored = [
         UNIX + os.path.abspath(each.removeprefix(UNIX)) if each.startswith(UNIX) else each
         for each in addresses

@@ -13,6 +13,10 @@ from velocity.py.tls.errors import tls_mistake
 from velocity.py.wire.addresses import Address
 
 GRACE = 0.5  # seconds that the other addresses get after the first has responded
+_CHECK_TLS = (
+    "Check that the server uses TLS and trusts the CA of the client's certificate, and that this "
+    "certificate is not revoked"
+)
 _TRY_TLS = "The server may require TLS. If so, pass tls=TLSConfig(...)"
 
 Attempt = tuple[Address, Connection | Exception]
@@ -87,7 +91,7 @@ class Failures:
         if not _is_dropped(error) or address.path is not None:
             return reason(error), "Check the address, or start a server with `velocity serve`"
         if self._uses_tls:
-            remedy = "Check that the server uses TLS and trusts the CA of the client's certificate"
+            remedy = _CHECK_TLS
         else:
             remedy = _TRY_TLS
         return "the server closed the connection during the handshake", remedy

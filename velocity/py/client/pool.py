@@ -109,7 +109,6 @@ class Pool:
     ) -> None:
         detect_fork()
         self.addresses = list(addresses)
-        self._tls_config = tls
         self._tls = None if tls is None else endpoint_of(tls, server=False)
         self._token = token
         self._cluster = ClusterCheck()
@@ -134,8 +133,8 @@ class Pool:
 
     def separate(self) -> Pool:
         """Return a pool for renewals, which soon leaves a silent node. The caller closes it."""
-        pool = Pool(self.addresses, self.timeout, self._tls_config, self._token)
-        pool._cluster = self._cluster
+        pool = Pool(self.addresses, self.timeout, token=self._token)
+        pool._cluster, pool._tls = self._cluster, self._tls
         if self._has_nodes and len(self.addresses) > 1:
             pool._patience = RENEWAL_PATIENCE
         return pool

@@ -13,6 +13,7 @@ from velocity._core.suggestions import similar
 from velocity.py.config.tls import TLSConfig, tls_setting
 from velocity.py.runtime.aliases import repr_without_aliases
 from velocity.py.runtime.extras import missing_extra
+from velocity.py.tls.holder import Holder, node_at
 from velocity.py.wire.addresses import address_of
 from velocity.py.wire.values import encoded
 
@@ -135,6 +136,11 @@ class ClusterConfig:
     def names(self) -> tuple[str, ...]:
         """The sorted node ids of the initial members, including this node."""
         return tuple(sorted((self.node_id, *self.peers)))
+
+
+def holder_of(cluster: ClusterConfig) -> Holder:
+    """Return what the other nodes expect of this node's certificate."""
+    return node_at(address_of(cluster.address).host, cluster.node_id)
 
 
 def checked_name(name: object) -> str:

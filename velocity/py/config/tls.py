@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import os
 from dataclasses import dataclass
+from types import MethodType
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import ConfigError
 from velocity.py.config.values import path_setting
+from velocity.py.tls.holder import CLIENT, Holder, server_at
 
 if TYPE_CHECKING:
     import ssl  # slow to import, and most programs do not need it
@@ -23,10 +25,13 @@ class TLSConfig:
     a read-only attribute.
 
     When the files change, new connections use the new certificates. If the new files are invalid,
-    the previous certificates stay in use.
+    or peers would refuse them, the previous certificates stay in use.
+
+    For other settings, override `for_server` or `for_client` in a subclass. An override is called
+    for each new connection, which then uses the context that it returns.
 
     Args:
-        ca: Path of the trusted CA certificates.
+        ca: Path of the trusted CA certificates, root or intermediate, and of any revocation lists.
         cert: Path of this side's certificate, with its chain up to `ca`.
         key: Path of the certificate's private key, which must not be encrypted.
         check_hostname: As a client, reject a server whose certificate does not match its host name.
@@ -64,7 +69,7 @@ class TLSConfig:
         return self._context(server=False)
 
     def _context(self, server: bool) -> ssl.SSLContext:
-        from velocity.py.tls.certificates import load_context  # imports ssl
+        from velocity.py.tls.loading import load_context  # imports ssl
 
         return load_context(self._paths(), server, self.check_hostname)
 
@@ -72,15 +77,28 @@ class TLSConfig:
         return [os.fspath(each) for each in (self.ca, self.cert, self.key)]
 
 
-def endpoint_of(tls: TLSConfig, server: bool) -> TLSEndpoint:
+_OWN_METHODS = dict(vars(TLSConfig))  # as they were before anything could replace them
+
+
+def is_overridden(tls: TLSConfig, server: bool) -> bool:
+    """Return whether code other than TLSConfig's takes part in making the context of this side."""
+    names = "for_server" if server else "for_client", "_context"
+    return any(getattr(tls, name) != MethodType(_OWN_METHODS[name], tls) for name in names)
+
+
+def endpoint_of(tls: TLSConfig, server: bool, holder: Holder | None = None) -> TLSEndpoint:
     """Load the files for VelocityDB's own connections. Raises ConfigError.
 
     Unlike an SSL context, the result reloads changed files, and its sockets support batching.
     """
     from velocity.py.tls.endpoint import TLSEndpoint  # imports ssl
 
-    ca, cert, key = tls._paths()
-    return TLSEndpoint(ca, cert, key, server, tls.check_hostname)
+    holder = holder or (server_at() if server else CLIENT)
+    if not tls.check_hostname:
+        holder = holder._replace(hosts=None)
+    method = tls.for_server if server else tls.for_client
+    override = method if is_overridden(tls, server) else None
+    return TLSEndpoint(tls._paths(), holder, server, tls.check_hostname, override)
 
 
 def tls_setting(tls: Any) -> TLSConfig | None:

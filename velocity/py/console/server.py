@@ -59,13 +59,15 @@ class PageServer:
         token: str | None = None,
         certificate: tuple[str, str] | None = None,
         may_write: bool = False,
+        ca: str | None = None,
     ) -> None:
         """Start the server. With the settings of a database that is not open yet, it answers only
         probes until `attach` is called.
 
         Data requests must send a bearer token if `token` is given or the database has grants:
         either `token`, which may read the entire database, or a token of a grant. `certificate`
-        holds the paths of a TLS certificate and its key. `may_write` enables the actions on queues.
+        holds the paths of a TLS certificate and its key, and `ca` that of its CAs if they are
+        known. `may_write` enables the actions on queues.
         Raises ConfigError for invalid arguments, and StorageError if the address cannot be bound.
         """
         config = db if isinstance(db, Config) else db.config
@@ -78,8 +80,8 @@ class PageServer:
                 f"{address.text} is not a loopback address, so the web console requires a TLS "
                 "certificate, its key and a token"
             )
-        self.certificate = (
-            None if certificate is None else HTTPSCertificate(*certificate, "web console")
+        self.certificate = certificate and HTTPSCertificate(
+            *certificate, "web console", address.host, ca
         )
         self.token, self.grants = token, config.access
         self._certificate_path = certificate and certificate[0]

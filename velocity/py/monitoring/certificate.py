@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import os
-import re
 from collections.abc import Iterable
-from datetime import datetime, timezone
-from functools import lru_cache
+from datetime import datetime
 from typing import NamedTuple
 
-_PEM = re.compile(rb"-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----", re.DOTALL)
+from velocity.py.tls.x509 import certificates_in
 
 
 class CertificateStatus(NamedTuple):
@@ -46,34 +44,4 @@ def certificate_end(path: str | os.PathLike[str]) -> datetime | None:
 
 
 def _earliest_end(contents: bytes) -> datetime | None:
-    try:
-        return min(map(_end, _PEM.findall(contents)), default=None)
-    except (OSError, ValueError):
-        return None
-
-
-@lru_cache(maxsize=256)
-def _end(pem: bytes) -> datetime:
-    try:
-        from cryptography import x509
-
-        return x509.load_pem_x509_certificate(pem).not_valid_after_utc
-    except (ImportError, AttributeError):  # not installed, or older than the extra requires
-        return _end_without_cryptography(pem)
-
-
-def _end_without_cryptography(pem: bytes) -> datetime:
-    """Use the decoder of `ssl`. It is private, and the public API decodes only CAs and peers."""
-    import ssl
-    import tempfile
-
-    from velocity.py.platform.temporary import temporary_directory
-
-    decode = getattr(getattr(ssl, "_ssl", None), "_test_decode_cert", None)
-    if decode is None:
-        raise ValueError("this Python cannot decode certificates")
-    with tempfile.NamedTemporaryFile(suffix=".pem", dir=temporary_directory()) as file:
-        file.write(pem)
-        file.flush()
-        seconds = ssl.cert_time_to_seconds(decode(file.name)["notAfter"])
-    return datetime.fromtimestamp(seconds, timezone.utc)
+    return min((each.end for each in certificates_in(contents)), default=None)

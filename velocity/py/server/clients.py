@@ -8,14 +8,13 @@ import sys
 import weakref
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple, cast
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from velocity._core.engine import Engine, Request, TLSContext
 from velocity._core.errors import PermissionDeniedError, VelocityError
 from velocity._core.plurals import counted
 from velocity.py.api.database import VelocityDB
 from velocity.py.config.access import Role
-from velocity.py.config.tls import TLSConfig, endpoint_of
 from velocity.py.rpc.deadline import Caller, caller_of
 from velocity.py.rpc.dispatch import Execute, execute, reply_of
 from velocity.py.rpc.session import Session
@@ -30,6 +29,7 @@ from velocity.py.wire.frames import WELCOME, FramedSocket
 from velocity.py.wire.handshake import check_hello
 
 if TYPE_CHECKING:
+    from velocity.py.tls.endpoint import TLSEndpoint
     from velocity.py.tls.relay import Relay
 
 CLIENTS_MAX = 10_000  # connections
@@ -85,13 +85,14 @@ class Clients:
         self,
         db: VelocityDB,
         engine: Engine | None,
-        tls: TLSConfig | None,
+        tls: TLSEndpoint | None,
         node: NodeHooks | None,
         shared: bool,
     ) -> None:
         self._db, self._engine, self._node, self._shared = db, engine, node, shared
-        self._tls = None if tls is None else endpoint_of(tls, server=True)
-        self.relayed = self._tls is not None and not self._tls.in_core
+        self._tls = tls
+        # Whether connections may use the relay, which a reload can make necessary.
+        self.relayed = tls is not None and not isinstance(tls.current, TLSContext)
         self.rejections = RejectionLog("connections failed or were rejected")
         self.denials = RejectionLog("calls were denied")
         self._identities = Identities(db)
@@ -134,17 +135,23 @@ class Clients:
         client.session.closed = True
         return client.session
 
-    def secure(self, request: Request, stall_timeout: float) -> None:
+    def secure(self, request: Request) -> None:
         """Begin TLS on a new connection, with the current certificates."""
         assert self._tls is not None
-        if self.relayed:
-            from velocity.py.tls.relay import Relay  # imports ssl
-
-            filter, warn = self._tls.new_filter(), self._warning(request)
-            relay = Relay(request.take_sockets(), filter, stall_timeout, warn)
-            self._relays[request.connection] = relay  # its thread keeps it alive
+        if isinstance(context := self._tls.context(), TLSContext):
+            request.secure(context)
         else:
-            request.secure(cast(TLSContext, self._tls.context()))
+            self.relayed = True
+            request.ask_for_relay()
+
+    def relay(self, request: Request, stall_timeout: float) -> None:
+        """Start the relay that `secure` has asked for."""
+        from velocity.py.tls.relay import Relay  # imports ssl
+
+        assert self._tls is not None
+        filter, warn = self._tls.new_filter(self._tls.current), self._warning(request)
+        relay = Relay(request.take_sockets(), filter, stall_timeout, warn)
+        self._relays[request.connection] = relay  # its thread keeps it alive
 
     def admit(self, request: Request) -> None:
         """Answer a HELLO."""

@@ -17,6 +17,7 @@ from velocity._core.engine import (
     ON_ACCEPTED,
     ON_BURST,
     ON_ENDED,
+    ON_RELAY,
     ON_WARNING,
     FastPathHandler,
     Request,
@@ -25,7 +26,8 @@ from velocity._core.engine import (
 from velocity._core.errors import QueryError, UnavailableError
 from velocity._core.waiting import Wait
 from velocity.py.api.database import VelocityDB
-from velocity.py.config.tls import TLSConfig
+from velocity.py.config.cluster import holder_of
+from velocity.py.config.tls import TLSConfig, endpoint_of
 from velocity.py.embedded.backend import embedded_backend
 from velocity.py.rpc.deadline import served
 from velocity.py.rpc.dispatch import reply_of
@@ -39,7 +41,8 @@ from velocity.py.server.limits import RunningQueries
 from velocity.py.server.prepared_queries import PreparedQueries
 from velocity.py.server.sockets import Listener
 from velocity.py.server.welcome import core_welcome
-from velocity.py.wire.addresses import Address
+from velocity.py.tls.holder import Holder, server_at
+from velocity.py.wire.addresses import Address, address_of
 from velocity.py.wire.errors import error_data, unavailable
 from velocity.py.wire.frames import CALL, ERROR, HELLO, RESULT
 from velocity.py.wire.handshake import STOP_NOTICE
@@ -100,7 +103,8 @@ class Server:
             sockets = [each.socket for each in self._listeners]
             secured = [each for each in sockets if tls and (node or each.family != socket.AF_UNIX)]
             engine, tls = None if forwards else backend.engine, tls if secured else None
-            self._clients = Clients(db, engine, tls, node, shared)
+            endpoint = tls and endpoint_of(tls, True, self._holder())
+            self._clients = Clients(db, engine, endpoint, node, shared)
             self._core = SocketServer(
                 self._handler,
                 self._queries.statements,
@@ -109,7 +113,6 @@ class Server:
                 stall_timeout=stall_timeout,
                 handshake_timeout=HANDSHAKE_TIMEOUT,
                 handshakes_max=connection_limits(self._clients.relayed)[1],
-                relays=self._clients.relayed,
                 forwards=forwards,
                 marks=marks,
                 welcome=core_welcome(db) if shared else b"",
@@ -123,6 +126,12 @@ class Server:
         self._start(self._handle_calls)
         self._registry.append(self)
         stop_at_exit(self)
+
+    def _holder(self) -> Holder:
+        """Return what clients and other nodes expect of the server's certificate."""
+        if self._node is not None and (cluster := self._db.config.cluster) is not None:
+            return holder_of(cluster)
+        return server_at(*(address_of(each).host for each in self.addresses))
 
     def _close_listeners(self) -> None:
         for listener in self._listeners:
@@ -222,7 +231,9 @@ class Server:
     def _handle_event(self, request: Request) -> None:
         clients = self._clients
         if request.kind == ON_ACCEPTED:
-            clients.secure(request, self._stall_timeout)
+            clients.secure(request)
+        elif request.kind == ON_RELAY:
+            clients.relay(request, self._stall_timeout)
         elif request.kind == HELLO:
             clients.admit(request)
         elif request.kind == ON_ENDED:

@@ -5,10 +5,11 @@ from __future__ import annotations
 import os
 from typing import Any
 
+from velocity._core.errors import ConfigError
 from velocity.py.api.connect import connect
 from velocity.py.api.database import VelocityDB
 from velocity.py.config.settings import Config
-from velocity.py.config.tls import TLSConfig
+from velocity.py.config.tls import TLSConfig, is_overridden
 from velocity.py.shared.delegate import owner_settings
 from velocity.py.shared.guest import SharedBackend
 from velocity.py.shared.owner import owned_directories
@@ -28,11 +29,15 @@ def location_of(db: VelocityDB) -> Location | None:
     addresses, options = db._connected_to
     location: Location = {"addresses": addresses, "tls": None}
     if (tls := options.tls) is not None:
+        if is_overridden(tls, server=False):
+            return {"unusable": "its TLS settings override for_client()"}
         location["tls"] = [*tls._paths(), tls.check_hostname]
     return location | {name: getattr(options, name) for name in ("timeout", "insecure", "token")}
 
 
 def open_location(location: Location) -> VelocityDB:
+    if "unusable" in location:
+        raise ConfigError(location["unusable"])
     if "config" in location:
         return VelocityDB(Config.from_dict(location["config"]))
     return connect(

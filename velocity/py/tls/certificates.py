@@ -1,4 +1,4 @@
-"""Loads certificate files, and reloads them when they change.
+"""Keeps the certificate files in use, and reloads them when they change.
 
 The files are compared with the loaded ones before each handshake, so no thread watches them.
 Established connections are not affected by a reload.
@@ -6,35 +6,47 @@ Established connections are not affected by a reload.
 
 from __future__ import annotations
 
-import contextlib
 import os
 import ssl
+import time
 import weakref
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Sequence
+from collections.abc import Mapping
 from typing import Any, Generic, TypeVar
 
 from velocity._core.errors import ConfigError
 from velocity._core.loggers import logger
 from velocity.py.runtime.threads import native_lock
+from velocity.py.tls.holder import Holder, server_at
+from velocity.py.tls.loading import contents_of, presenting_context
+from velocity.py.tls.renewal import Credentials, check_renewal
 
 T = TypeVar("T")
 
+RETRY_INTERVAL = 1.0  # seconds between the handshakes that try rejected files again
+
 
 class Certificates(ABC, Generic[T]):
-    """The context of the newest valid version of some files, the last being a key. Thread-safe.
+    """The context of the newest usable version of some files. Thread-safe.
+
+    The files are an optional `ca`, a certificate and its key.
 
     Attributes:
-        loaded: The contents of the files in use, by absolute path.
+        current: The context in use.
         error: Why the current files are not in use, or None.
     """
 
-    def __init__(self, *paths: str) -> None:
+    _has_other_sources = False  # whether `_load` may depend on more than the files
+
+    def __init__(self, holder: Holder, *paths: str) -> None:
         """Load the files. Raises ConfigError."""
+        self._holder = holder
         self._paths = [os.path.abspath(each) for each in paths]  # the working directory may change
-        self.loaded = self._seen = _contents(self._paths)
-        self._context = self._load(*paths)
+        self._seen = contents_of(self._paths)
+        self.current = self._load(*paths)
+        self._credentials = Credentials(self._paths, self._seen, holder)
         self.error: str | None = None
+        self._retry_at = 0.0
         with _lock:
             _in_use.add(self)
 
@@ -46,55 +58,79 @@ class Certificates(ABC, Generic[T]):
     def _describe(self, problem: ConfigError) -> str:
         """Return the warning about a failed reload."""
 
-    def context(self) -> T:
-        """Return the context for a new connection. Invalid files leave the previous one in use."""
+    @property
+    def loaded(self) -> Mapping[str, bytes]:
+        """The contents of the files in use, by absolute path."""
+        return self._credentials.contents
+
+    def context(self, retries_now: bool = False) -> T:
+        """Return the context for a new connection. Unusable files leave the previous one in use."""
+        found = contents_of(self._paths)
+        if self.error is None:
+            is_due = self._has_other_sources
+        else:  # a certificate can become valid with time
+            is_due = retries_now or time.monotonic() >= self._retry_at
+        if is_due or found != self._seen:
+            self._reload(found)
+        return self.current
+
+    def _reload(self, found: dict[str, bytes]) -> None:
+        """Use the files or record their error. No lock is held while the user's code may run."""
+        try:
+            context, credentials = self._load(*self._paths), self._checked(found)
+        except ConfigError as problem:
+            error = self._describe(problem)
+        else:
+            error = None
         with _lock:
-            found = _contents(self._paths)
-            if found == self._seen or not self._reload(found):
-                return self._context
+            if contents_of(self._paths) != found:
+                return  # the attempt may have read a mixture of two versions
             # A node uses the same files several times, and only the first user logs.
-            logged = any(each._seen == found for each in _in_use)
-            self._seen, error = found, self.error
+            logged = any(each._seen == found and each.error == error for each in _in_use)
+            if error is None:
+                self.current, self._credentials = context, credentials
+            self.error, self._retry_at = error, time.monotonic() + RETRY_INTERVAL
+            self._seen = found
         if error is not None and not logged:
             logger.warning("%s", error)
         elif not logged:
             logger.info("reloaded the TLS certificates %s", " and ".join(self._paths[-2::-1]))
-        return self._context
 
-    def _reload(self, found: dict[str, bytes]) -> bool:
-        """Use the files or record their error. Return False if they changed during the attempt."""
-        try:
-            context, loaded, error = self._load(*self._paths), found, None
-        except ConfigError as problem:
-            context, loaded, error = self._context, self.loaded, self._describe(problem)
-        if unchanged := _contents(self._paths) == found:
-            self._context, self.loaded, self.error = context, loaded, error
-        return unchanged
+    def _checked(self, found: dict[str, bytes]) -> Credentials:
+        """Raises ConfigError if peers would refuse these files."""
+        old = self._credentials
+        if found == old.contents:
+            return old
+        new = Credentials(self._paths, found, self._holder)
+        check_renewal(old, new, self._holder)
+        return new
 
 
 class HTTPSCertificate(Certificates[ssl.SSLContext]):
-    """That of an HTTP server, whose clients present none. `server` is its name in messages."""
+    """That of an HTTP server on `host`, whose clients present none. Messages call it `server`.
 
-    def __init__(self, cert: str, key: str, server: str) -> None:
+    `ca` has the CAs that the clients are expected to trust. It serves only to check renewals.
+    """
+
+    def __init__(
+        self, cert: str, key: str, server: str, host: str = "", ca: str | None = None
+    ) -> None:
         self._server = server
         try:
-            super().__init__(cert, key)
+            super().__init__(server_at(host), *filter(None, [ca]), cert, key)
         except ConfigError as error:
             raise ConfigError.from_error(error, f"{server}: ") from None
 
     def _load(self, *paths: str) -> ssl.SSLContext:
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-        for path in paths:
-            _use("", path, _read_file, path)
-        _use("", paths[1], context.load_cert_chain, *paths, _no_password, cert=paths[0])
-        return context
+        *_, cert, key = paths
+        return presenting_context(cert, key, server=True)
 
     def _describe(self, problem: ConfigError) -> str:
         return f"{self._server}: the previous certificate stays in use: {problem}"
 
 
 _in_use: weakref.WeakSet[Certificates[Any]] = weakref.WeakSet()
-_lock = native_lock()  # guards _in_use and reloads
+_lock = native_lock()  # guards _in_use, and the changes of its members
 
 
 def reload_certificates() -> list[Certificates[Any]]:
@@ -102,64 +138,5 @@ def reload_certificates() -> list[Certificates[Any]]:
     with _lock:
         in_use = list(_in_use)
     for each in in_use:
-        each.context()
+        each.context(retries_now=True)
     return in_use
-
-
-def load_context(paths: Sequence[str], server: bool, check_hostname: bool) -> ssl.SSLContext:
-    """Return a context for mutual TLS 1.3 from a CA, certificate and key. Raises ConfigError."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER if server else ssl.PROTOCOL_TLS_CLIENT)
-    context.minimum_version = ssl.TLSVersion.TLSv1_3
-    context.check_hostname = check_hostname and not server
-    context.verify_mode = ssl.CERT_REQUIRED
-    if server:  # clients send no close_notify
-        context.options |= getattr(ssl, "OP_IGNORE_UNEXPECTED_EOF", 0)
-    ca, cert, key = paths
-    for name, path in zip(("ca", "cert", "key"), paths):
-        _use(f"tls.{name}: ", path, _read_file, path)  # OpenSSL does not report which is unreadable
-    _use("tls.ca: ", ca, context.load_verify_locations, ca)
-    _use("tls.key: ", key, context.load_cert_chain, cert, key, _no_password, cert="tls.cert")
-    return context
-
-
-def _contents(paths: Sequence[str]) -> dict[str, bytes]:
-    """An unreadable file counts as empty. Loading it reports the cause."""
-    contents = dict.fromkeys(paths, b"")
-    for path in paths:
-        with contextlib.suppress(OSError):
-            contents[path] = _read_file(path)
-    return contents
-
-
-def _read_file(path: str) -> bytes:
-    with open(path, "rb") as file:
-        return file.read()
-
-
-def _use(prefix: str, path: str, load: Callable[..., T], *args: Any, cert: str = "") -> T:
-    """Run `load`, and explain its failure. If it loads a key, `cert` names the certificate."""
-    try:
-        return load(*args)
-    except _Encrypted:
-        raise ConfigError(
-            f"{prefix}{path} is encrypted, which is not supported. Store the key without a "
-            "password, in a file that only its owner can read"
-        ) from None
-    except OSError as error:  # also ssl.SSLError
-        if getattr(error, "reason", None) in ("KEY_VALUES_MISMATCH", "NO_CERTIFICATE_ASSIGNED"):
-            problem = f"{path} is not the private key of {cert}"
-        elif error.filename:
-            problem = f"cannot read {path}: {error.strerror}"
-        elif cert:  # OpenSSL loads the key and the certificate in one call
-            problem = f"{path} is not a PEM private key, or {cert} is not a PEM certificate"
-        else:
-            problem = f"{path} contains no valid PEM certificate"
-        raise ConfigError(f"{prefix}{problem}") from None
-
-
-class _Encrypted(Exception):
-    """The key is encrypted, so OpenSSL would prompt for a password on the terminal."""
-
-
-def _no_password() -> str:
-    raise _Encrypted

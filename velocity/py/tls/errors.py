@@ -9,6 +9,7 @@ _INTERNALS = re.compile(r"\[(?:SSL|X509)\b[^\]]*\] ?| ?\(_ssl\.c:\d+\)|_ssl\.c:\
 # X.509 verification codes.
 _WRONG_HOST = (62, 64)  # host name, IP address
 _WRONG_TIME = (9, 10)  # not yet valid, expired
+REVOKED = 23
 _NOT_TLS = ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE", "PACKET_LENGTH_TOO_LONG")
 _REJECTED = ("CERTIFICATE", "UNKNOWN_CA", "DECRYPT_ERROR")  # parts of the names of alerts
 _RENEW = "Check the clocks, or issue a new certificate"
@@ -31,6 +32,8 @@ def tls_mistake(error: BaseException) -> tuple[str, str] | None:
         detail = getattr(error, "verify_message", code)
         if code in _WRONG_TIME:
             return f"the server's {detail}", _RENEW
+        if code == REVOKED:
+            return "the server's certificate is revoked", "Give the server a new certificate"
         return (
             f"the server's certificate is not trusted: {detail}",
             "Use the CA that issued the server's certificate",

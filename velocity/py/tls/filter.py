@@ -1,4 +1,4 @@
-"""TLS as a byte filter: the core's, or one on the `ssl` module if the core cannot load OpenSSL."""
+"""TLS as a byte filter: the core's, or one on the `ssl` module where that cannot be used."""
 
 from __future__ import annotations
 
@@ -11,6 +11,8 @@ from velocity._core.engine import TLSFilter, load_openssl
 from velocity._core.errors import ConfigError
 from velocity.py.platform.process import SYSTEM_OPENSSL
 from velocity.py.runtime.threads import native_lock
+from velocity.py.tls.errors import REVOKED
+from velocity.py.tls.x509 import Serial, certificates_in
 
 RECORD_SIZE = 16 << 10  # maximum plaintext bytes in a TLS record
 
@@ -32,11 +34,15 @@ def core_has_tls() -> bool:
 class PythonFilter:
     """The TLS state of a connection. It does no I/O and keeps no plaintext. Thread-safe.
 
-    `host` is the server's name, or None on the server's side.
+    `host` is the server's name, or None on the server's side. The `revoked` certificates are
+    refused even if the context accepts them.
     """
 
-    def __init__(self, context: ssl.SSLContext, host: str | None) -> None:
+    def __init__(
+        self, context: ssl.SSLContext, host: str | None, revoked: frozenset[Serial] = frozenset()
+    ) -> None:
         self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self._revoked = revoked
         self._tls = context.wrap_bio(self._incoming, self._outgoing, host is None, host or None)
         self._lock = native_lock()
         self._end: ssl.SSLError | None = None
@@ -56,6 +62,7 @@ class PythonFilter:
             try:
                 if not self.established:
                     self._tls.do_handshake()
+                    self._check_revocation()
                     self.established = True
                 while self._incoming.pending:
                     if not (part := self._tls.read(RECORD_SIZE)):
@@ -66,6 +73,23 @@ class PythonFilter:
             except ssl.SSLError as error:
                 self._end = error
         return b"".join(parts)
+
+    def _check_revocation(self) -> None:
+        """Refuse a peer with a revoked certificate anywhere in its chain.
+
+        OpenSSL's own check would also refuse every certificate whose issuer has no current list,
+        such as those of a CA that has just been added, and `ssl` cannot relax that.
+        """
+        if not self._revoked or (own := self._tls.getpeercert(binary_form=True)) is None:
+            return
+        native = self._tls._sslobj  # type: ignore[attr-defined]  # the chain is public from 3.13
+        chain = [each.public_bytes() for each in native.get_verified_chain() or ()]
+        pem = "".join(chain) or ssl.DER_cert_to_PEM_cert(own)  # a resumed session has no chain
+        found = certificates_in(pem.encode())
+        if len(found) < len(chain) or any(each.serial in self._revoked for each in found):
+            error = ssl.SSLCertVerificationError(ssl.SSL_ERROR_SSL, "certificate revoked")
+            error.verify_code, error.verify_message = REVOKED, "certificate revoked"
+            raise error
 
     def encrypt(self, plain: bytes) -> bytes:
         """Return the bytes to send: handshake messages and alerts, then the data."""
@@ -82,6 +106,13 @@ class PythonFilter:
         return [value for key, value in subject if key == "commonName"] or [
             value for key, value in certificate.get("subjectAltName", ()) if key == "DNS"
         ]
+
+    def peer_hosts(self) -> list[str]:
+        """Return the host names and IP addresses that the peer's certificate lists."""
+        with self._lock:
+            certificate: dict[str, Any] = self._tls.getpeercert() or {}
+        names = certificate.get("subjectAltName", ())
+        return [value.strip() for key, value in names if key in ("DNS", "IP Address")]
 
 
 Filter = TLSFilter | PythonFilter

@@ -1,4 +1,4 @@
-"""Relay: terminates TLS for a server whose core cannot load OpenSSL. It only copies bytes."""
+"""Relay: terminates TLS for a server whose core cannot do that. It only copies bytes."""
 
 from __future__ import annotations
 

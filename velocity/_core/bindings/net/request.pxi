@@ -1,7 +1,7 @@
 # The jobs that a server passes to Python (serve/job.h). Included by engine.pyx, after server.pxi.
 
 ON_ENDED, ON_WARNING = EVENT_ENDED, EVENT_WARNING
-ON_ACCEPTED, ON_BURST = EVENT_ACCEPTED, EVENT_BURST
+ON_ACCEPTED, ON_RELAY, ON_BURST = EVENT_ACCEPTED, EVENT_RELAY, EVENT_BURST
 
 
 @cython.final
@@ -164,6 +164,9 @@ cdef class Request:
         arrival.tls = tls_accept(context.context)
         if arrival.tls == NULL:
             raise MemoryError
+
+    def ask_for_relay(self):
+        self._arrival().wants_relay = True
 
     def take_sockets(self):
         cdef vel_arrival *arrival = self._arrival()

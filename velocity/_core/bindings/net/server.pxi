@@ -33,7 +33,7 @@ cdef extern from "serve/handler.h":
 cdef extern from "serve/job.h" nogil:
     ctypedef struct vel_arrival:
         char *origin
-        c_bool secured
+        c_bool secured, wants_relay
         vel_buffer names
         int socket, relay
         vel_tls *tls
@@ -55,7 +55,7 @@ cdef extern from "serve/server.h" nogil:
         SERVER_CALLS, SERVER_CONTROL
     enum:
         REFUSALS, SERVER_SOCKETS_MAX, CONNECTIONS_MAX, HANDSHAKES_MAX, OUT_MAX
-        EVENT_ENDED, EVENT_WARNING, EVENT_ACCEPTED, EVENT_BURST
+        EVENT_ENDED, EVENT_WARNING, EVENT_ACCEPTED, EVENT_RELAY, EVENT_BURST
     ctypedef struct vel_mark:
         uint64_t seq
         uint32_t generation, request, catalog
@@ -66,7 +66,7 @@ cdef extern from "serve/server.h" nogil:
         int *sockets
         c_bool *secured
         uint32_t socket_count, handshakes_max
-        c_bool relays, forwards
+        c_bool forwards
         vel_buffer *refusals
         int64_t stall_timeout, handshake_timeout
         vel_mark *marks
@@ -186,7 +186,7 @@ cdef class SocketServer:
 
     def __cinit__(self, FastPathHandler handler not None, Statements statements not None,
                   dict sockets not None, tuple refusals not None, *, double stall_timeout,
-                  double handshake_timeout, int64_t handshakes_max, bint relays, bint forwards,
+                  double handshake_timeout, int64_t handshakes_max, bint forwards,
                   uint8_t[::1] marks, bytes welcome not None):
         cdef server_options o
         cdef vel_error error
@@ -207,7 +207,7 @@ cdef class SocketServer:
                 raise ValueError(f"marks must hold at least {CONNECTIONS_MAX} request marks")
             o.marks = <vel_mark *>&marks[0]
         o.welcome.data, o.welcome.size = <uint8_t *><const char *>welcome, len(welcome)
-        o.relays, o.forwards = relays, forwards
+        o.forwards = forwards
         o.stall_timeout = <int64_t>(stall_timeout * 1e9)
         o.handshake_timeout = <int64_t>(min(handshake_timeout, stall_timeout) * 1e9)
         o.handshakes_max = <uint32_t>max(1, min(handshakes_max, <int64_t>HANDSHAKES_MAX))

@@ -43,7 +43,7 @@ def run_server(options: argparse.Namespace) -> int:
     settings = replace(read_settings(options, tls=files is not None), version=__version__)
     _check_tls(options, settings)
     config = _config(options)
-    certificate = None if files is None else HTTPSCertificate(*files, "ColonyOS API")
+    certificate = None if files is None else HTTPSCertificate(*files, "ColonyOS API", settings.host)
     tls = None if certificate is None else certificate.context
     with (
         _fewer_full_gcs(),

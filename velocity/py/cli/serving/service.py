@@ -157,9 +157,8 @@ def web_ui(options: argparse.Namespace, config: Config) -> AbstractContextManage
     from velocity.py.console.server import PageServer  # slow to import
 
     certificate = (options.tls_cert, options.tls_key) if options.tls_cert else None
-    return PageServer(
-        config, address_of(options.http), http_token(options), certificate, options.http_write
-    )
+    address, token = address_of(options.http), http_token(options)
+    return PageServer(config, address, token, certificate, options.http_write, options.tls_ca)
 
 
 def prepare_process() -> None:

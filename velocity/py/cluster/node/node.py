@@ -46,7 +46,7 @@ from velocity.py.cluster.raft.timing import timing_for
 from velocity.py.cluster.raft.versions import check_version, supported_versions
 from velocity.py.cluster.state.machine import DocumentStateMachine
 from velocity.py.cluster.state.replica import Failure, Reply
-from velocity.py.config.cluster import ClusterConfig
+from velocity.py.config.cluster import ClusterConfig, holder_of
 from velocity.py.platform.cgroup import budget
 from velocity.py.rpc.deadline import bounded, bounded_by_client, current_caller
 from velocity.py.runtime.threads import no_op
@@ -132,6 +132,7 @@ class Node(Driver):
             self.peers.negotiate_version,
             on_refused=lambda answer: self._enqueue(self._on_refused, answer),
             grants=lambda: self.grants(),
+            holder=holder_of(cluster),
         )
         self._consensus = Consensus(
             self.name,

@@ -18,6 +18,7 @@ from velocity.py.config.access import Grant, may_be_node
 from velocity.py.config.tls import TLSConfig, endpoint_of
 from velocity.py.platform.sockets import set_send_timeout
 from velocity.py.tls.errors import without_internals
+from velocity.py.tls.holder import Holder
 from velocity.py.wire.addresses import address_of
 from velocity.py.wire.frames import FRAGMENT_SIZE, PEER, FramedSocket, FrameError, framed
 from velocity.py.wire.values import decoded, encoded
@@ -48,6 +49,7 @@ class Transport:
         negotiate: Returns the protocol version for a peer, or raises PeerRejectedError.
         on_refused: Called with the answer of a peer that rejects this node.
         grants: A peer receives messages only while these allow it to be a node.
+        holder: What the peers expect of this node's certificate.
     """
 
     def __init__(
@@ -58,10 +60,11 @@ class Transport:
         negotiate: Callable[[str, dict[str, Any]], int],
         on_refused: Callable[[dict[str, Any]], None],
         grants: Grants,
+        holder: Holder | None = None,
     ) -> None:
         self._name, self._hello, self.grants = name, hello, grants
         self._negotiate, self._on_refused = negotiate, on_refused
-        self._tls = None if tls is None else endpoint_of(tls, server=False)
+        self._tls = None if tls is None else endpoint_of(tls, server=False, holder=holder)
         self._connections: dict[str, _PeerConnection] = {}
         self.accepted_by: set[str] = set()  # the peers that have ever accepted a handshake
 
