@@ -320,6 +320,7 @@ def test_own_writes_are_restored_after_their_collection_is_recreated(tmp_path):
     state.eventual["logs"].put("a", {})
     call = state.pack_local_writes(Outbox(state.merger).pack)
     state.eventual.arrange({})
+    state.reload()
     apply(3, create("other"))
     apply(4, call)
     assert "a" in state.eventual["logs"]

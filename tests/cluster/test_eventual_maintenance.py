@@ -58,7 +58,7 @@ def wait_until_clocks_are_collected(cluster):
 
 def leave_unsent_writes_on_n3(cluster):
     own = cluster.nodes["n3"]._backend.eventual.own
-    eventually(lambda: WATERMARK in own and own[WATERMARK]["places"])  # it follows the change feed
+    eventually(lambda: WATERMARK in own and own[WATERMARK]["rest"])  # it follows the change feed
     cluster.stop("n1")
     cluster.stop("n2")
     users = cluster.nodes["n3"]["users"]

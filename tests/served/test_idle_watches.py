@@ -52,7 +52,8 @@ def database(request, tmp_path, monkeypatch):
 
 
 def waiting(server):
-    return sum(len(group.requests) for group in list(server._idle_watches._groups.values()))
+    feeds = list(server._idle_watches._feeds.values())
+    return sum(len(group) for each in feeds for group in list(each._groups.values()))
 
 
 def test_calls_are_answered_while_many_watches_wait(database):
@@ -95,15 +96,13 @@ def test_a_request_ends_at_its_deadline_behind_a_longer_one(database):
 
 
 def test_an_idle_watch_follows_the_writes_to_other_collections(database):
-    """Otherwise they would push its position out of the retained history."""
+    """Otherwise its client could not resume once they have left the retained history."""
     db, server = database
-    with Watcher(*server.addresses, db["a"]) as one, Watcher(*server.addresses, db["a"]) as other:
-        one.request()
-        other.request()
-        eventually(lambda: waiting(server) == 2)
+    with Watcher(*server.addresses, db["a"]) as watcher:
         db["b"].put("x", {})
-        watches = [each.session.watch for each in server._clients.all()]
-        eventually(lambda: all(each._reader.sequence == db.stats().sequence for each in watches))
+        watcher.request(0.02)
+        assert watcher.changes() == []
+        assert tuple(watcher.position) == (db.stats().sequence, None)
 
 
 def test_a_waiting_watch_reports_that_its_collection_was_dropped(database):
@@ -123,5 +122,5 @@ def test_closing_the_server_answers_waiting_watches(database):
         other.request()
         eventually(lambda: waiting(server) == 2)
         server.close()
-        eventually(lambda: server._idle_watches._thread is None)
+        eventually(lambda: not server._idle_watches.close())
         assert waiting(server) == 0

@@ -827,6 +827,7 @@ class ChangeReader(Iterator[Any]):
         skipped: Sequence numbers to skip.
         base: Added to the engine's sequence numbers. `since=0` still means the start of the log.
         stamped: Changes have their timestamp instead of their position.
+        subject: Only the batches that also change this collection are needed.
     """
 
     def __init__(
@@ -839,6 +840,7 @@ class ChangeReader(Iterator[Any]):
         skipped: set[int] | None = None,
         base: int = 0,
         stamped: bool = False,
+        subject: CollectionBase | None = None,
     ) -> None: ...
     @property
     def sequence(self) -> int: ...
@@ -852,6 +854,14 @@ class ChangeReader(Iterator[Any]):
     def wait(self, sequence: int, seconds: float) -> bool: ...
     def weaken(self) -> None: ...
     def stop(self) -> None: ...
+
+def written_collections(engine: Engine, sequence: int) -> tuple[int, list[int]]:
+    """Return the engine's sequence number, and the numbers of the collections that may have been
+    written or dropped after `sequence`. Except in a replica, only those with a ChangeReader count.
+    """
+
+def wait_for_watched_write(engine: Engine, sequence: int, seconds: float) -> None:
+    """Wait for a write after `sequence` to a collection that has a ChangeReader."""
 
 @final
 class HistoryPin:
@@ -886,6 +896,12 @@ def documents_checksum(engine: Engine) -> int:
 
 def catalog_version(engine: Engine) -> int:
     """Return a counter of the engine's catalog changes since it was opened."""
+
+def changed_names(engine: Engine, version: int | None) -> tuple[int, set[str] | None]:
+    """Return `catalog_version`, and the names that the changes since `version` have involved.
+
+    They are None if they are unknown. The engine keeps the latest ones from the first call on.
+    """
 
 def next_collection_number(engine: Engine) -> int:
     """Return the number that the next collection gets."""

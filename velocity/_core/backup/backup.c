@@ -232,7 +232,7 @@ static vel_status finish(vel_backup *b) {
 static vel_status open_feed(vel_backup *b, uint64_t since, uint32_t position) {
     uint64_t floor, newest;
     vel_status status =
-        changes_open_reclaiming(&b->changes, b->e, NULL, since, position, &floor, &newest);
+        changes_open_reclaiming(&b->changes, b->e, NULL, NULL, since, position, &floor, &newest);
     b->feed_open = !status;
     return status;
 }

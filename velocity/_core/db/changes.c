@@ -2,15 +2,9 @@
 #include "db/changes.h"
 
 #include "db/engine.h"
-#include "db/wake.h"
+#include "db/watchers.h"
 #include "db/yield.h"
 #include "log/pins.h"
-
-/* The last frame that can no longer be rolled back, and so is or may be acknowledged. */
-static uint64_t visible_seq(const vel_engine *e) {
-    return e->options.sync_writes ? atomic_get_acquire(&e->log.durable_seq)
-                                  : atomic_get_acquire(&e->log.seq);
-}
 
 /* The segment that contains frame `seq`, if the log has every frame from there on as originally
  * written. Otherwise returns NULL and sets *floor. Requires commit_lock. */
@@ -52,23 +46,19 @@ static vel_status open_locked(vel_changes *r, uint64_t since, uint32_t position,
             status = VEL_NOT_FOUND;
         if (status) return status;
     }
-    r->at = since == e->log.seq ? e->ring.tail : e->ring.head;
-    const vel_segment *last = e->log.count ? e->log.list[e->log.count - 1] : NULL;
-    if (last && last->last_seq == since) {  /* at the end: no frames to skip */
-        r->segment = last->id;
-        r->at = last->tail;
-    }
-    r->seq = since;
-    leaf_lock(&e->watch_lock);
-    r->next = e->changes;
-    atomic_set_relaxed(&e->changes, r);
-    pthread_mutex_unlock(&e->watch_lock);
+    change_place start = since == e->log.seq ? changes_end(e)
+                                             : (change_place){.seq = since, .at = e->ring.head};
+    r->seq = start.seq;
+    r->segment = start.segment;
+    r->at = start.at;
+    watchers_add(r);
     return VEL_OK;
 }
 
-vel_status changes_open(vel_changes *r, vel_engine *e, vel_collection *c, uint64_t since,
-                        uint32_t position, call_mode mode, uint64_t *floor, uint64_t *newest) {
-    *r = (vel_changes){.engine = e, .collection = c};
+vel_status changes_open(vel_changes *r, vel_engine *e, vel_collection *c, vel_collection *subject,
+                        uint64_t since, uint32_t position, call_mode mode, uint64_t *floor,
+                        uint64_t *newest) {
+    *r = (vel_changes){.engine = e, .collection = c, .subject = subject};
     if (mode == MODE_BLOCKING) commit_lock_take(&e->commit_lock);
     else if (!commit_lock_try(&e->commit_lock)) return VEL_BUSY;
     vel_status status = open_locked(r, since, position, floor, newest);
@@ -81,11 +71,7 @@ void changes_close(vel_changes *r) {
     vel_engine *e = r->engine;
     buffer_free(&r->window);
     if (engine_is_inherited(e)) return;  /* the locks still have the parent's state */
-    leaf_lock(&e->watch_lock);
-    vel_changes **at = &e->changes;
-    while (*at && *at != r) at = &(*at)->next;
-    if (*at) atomic_set_relaxed(at, r->next);
-    pthread_mutex_unlock(&e->watch_lock);
+    watchers_remove(r);
     if (e->directory || !commit_lock_try(&e->commit_lock)) return;
     changes_trim(e);
     commit_lock_release(&e->commit_lock);
@@ -93,13 +79,7 @@ void changes_close(vel_changes *r) {
 
 bool changes_are_read(vel_engine *e, const vel_collection *c) {
     engine_requires_mutex(e);
-    if (!atomic_get_relaxed(&e->changes)) return false;
-    leaf_lock(&e->watch_lock);
-    bool is_read = false;
-    for (const vel_changes *r = e->changes; r && !is_read; r = r->next)
-        is_read = (!r->collection || r->collection == c) && !atomic_get_relaxed(&r->stopped);
-    pthread_mutex_unlock(&e->watch_lock);
-    return is_read;
+    return atomic_get_relaxed(&c->watchers.readers) || atomic_get_relaxed(&e->readers_of_all);
 }
 
 void changes_trim(vel_engine *e) {
@@ -107,34 +87,10 @@ void changes_trim(vel_engine *e) {
     if (!atomic_get_relaxed(&e->changes)) ring_close(&e->ring, e);
 }
 
-void changes_stop(vel_changes *r) {
-    atomic_set_seq(&r->stopped, 1);
-    if (!engine_is_inherited(r->engine)) changes_wake(r->engine);
-}
-
 void changes_pass(vel_changes *r) {
     if (r->left) r->at = r->next_frame;
     r->left = r->position = r->skip = 0;
     atomic_set_release(&r->seq, r->seq + 1);
-}
-
-vel_status changes_wait(vel_changes *r, uint64_t seq, int64_t ns) {
-    vel_engine *e = r->engine;
-    vel_status status = engine_enter(e);
-    if (status) return status;
-    int64_t left, end = clock_monotonic_ns() + ns;
-    pthread_mutex_lock(&e->watch_lock);
-    for (;;) {
-        bool changed = visible_seq(e) > seq || (r->collection && collection_dropped(r->collection));
-        status = changed ? VEL_OK : VEL_BUSY;
-        if (atomic_get_seq(&r->stopped)) status = VEL_END;
-        else if (atomic_get_seq(&e->closing)) status = VEL_E_CLOSED;
-        if (status != VEL_BUSY || (left = end - clock_monotonic_ns()) <= 0) break;
-        cond_wait_ns(&e->watch_wake, &e->watch_lock, left);
-    }
-    pthread_mutex_unlock(&e->watch_lock);
-    engine_leave(e);
-    return status;
 }
 
 /* The lowest position of a reader or a pin that is at least `reach`; UINT64_MAX: none. */
@@ -146,7 +102,7 @@ static uint64_t lowest_position(const vel_engine *e, uint64_t reach, bool with_w
     for (const vel_changes *r = e->changes; r; r = r->next) {
         if (atomic_get_relaxed(&r->stopped)) continue;  /* it will read nothing more */
         if (!with_weak && atomic_get_relaxed(&r->weak)) continue;
-        uint64_t seq = atomic_get_acquire(&r->seq);
+        uint64_t seq = r->skips ? r->resume.seq : atomic_get_acquire(&r->seq);
         if (seq >= reach && seq < held) held = seq;
     }
     pthread_mutex_unlock(lock);
@@ -312,7 +268,7 @@ static vel_status scan_begin(change_scan *k, epoch_slot **slot) {
     lock_for_reading(r);
     vel_status status = engine_usable(e);
     k->limit = visible_seq(e);
-    if (!status && r->seq >= k->limit) status = VEL_END;
+    if (!status && (watchers_skip(r) || r->seq >= k->limit)) status = VEL_END;
     if (!status && !(k->segment = find_segment(&e->log, r->seq + 1, &floor)))
         status = VEL_NOT_FOUND;
     if (!status) {
@@ -351,9 +307,10 @@ vel_status changes_read(vel_changes *r, vel_buffer *out, size_t *count, vel_erro
         status = read_log(r, out, count, error);
     } else {
         lock_for_reading(r);
-        status = ring_read(&e->ring, r, out, count);
+        if (!watchers_skip(r)) status = ring_read(&e->ring, r, out, count);
         commit_lock_release(&e->commit_lock);
     }
+    if (!status) watchers_try_idle(r);
     engine_leave(e);
     return status;
 }

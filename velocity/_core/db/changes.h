@@ -9,7 +9,7 @@
  * originally written. Compaction raises the floor. The floor is not stored: the history consists of
  * the log segments whose sequence numbers are contiguous up to the newest frame. Compaction
  * preserves the newest frames (log/space_policy.h), and those that readers have yet to read, up to
- * CHANGES_HELD_MAX.
+ * CHANGES_HELD_MAX. An idle reader (watchers.h) needs none.
  *
  * Memory-only mode has no log. While a reader exists, writers copy their records to a ring buffer
  * (changes_ring.c), which overwrites the oldest ones.
@@ -39,10 +39,14 @@
 
 typedef struct vel_engine vel_engine;
 
+/* The place that follows frame `seq`. The other fields are those of vel_changes. */
+typedef struct { uint64_t seq, segment, at; } change_place;
+
 typedef struct vel_changes {
     struct vel_changes *next;     /* watch_lock */
     vel_engine *engine;
     vel_collection *collection;   /* NULL: all collections */
+    vel_collection *subject;      /* frames that do not change it may be skipped; NULL: none */
     uint64_t seq;                 /* atomic: last frame that is completely read */
     uint32_t position;            /* operations of frame seq + 1 already read */
     uint32_t skip;                /* leading operations of frame seq + 1 to skip */
@@ -53,6 +57,10 @@ typedef struct vel_changes {
     uint32_t stopped;             /* atomic */
     uint32_t weak;                /* atomic: see changes_weaken */
     vel_buffer window;
+    /* See watchers.h. Changing these requires watch_lock. */
+    bool skips;                   /* it continues at `resume`, and `segment` and `at` are stale */
+    change_place resume;          /* its seq is UINT64_MAX while the reader is idle */
+    struct vel_changes *next_idle, **idle_link;  /* *idle_link points to this one; NULL: not idle */
 } vel_changes;
 
 /* One change in the output of changes_read. Its record follows, padded to 8 bytes. */
@@ -76,11 +84,12 @@ typedef struct {
 #define CHANGES_NOW UINT64_MAX
 
 /* Start reading after operation `position` of batch `since` (UINT32_MAX: after the whole batch), or
- * at the next acknowledged change (CHANGES_NOW). If c is NULL, read all collections. Returns
- * VEL_NOT_FOUND if that position is outside the history, whose bounds are *floor and *newest, or
- * VEL_E_MEMORY_LIMIT if the ring does not fit. Call without the GIL. */
-vel_status changes_open(vel_changes *r, vel_engine *e, vel_collection *c, uint64_t since,
-                        uint32_t position, call_mode mode, uint64_t *floor, uint64_t *newest);
+ * at the next acknowledged change (CHANGES_NOW). If c is NULL, read all collections. `subject` is
+ * usually c. Returns VEL_NOT_FOUND if that position is outside the history, whose bounds are *floor
+ * and *newest, or VEL_E_MEMORY_LIMIT if the ring does not fit. Call without the GIL. */
+vel_status changes_open(vel_changes *r, vel_engine *e, vel_collection *c, vel_collection *subject,
+                        uint64_t since, uint32_t position, call_mode mode, uint64_t *floor,
+                        uint64_t *newest);
 /* Replace *out with the next changes: at most CHANGES_BATCH, of which only the first may be larger
  * than a window. Returns VEL_OK, with *count 0 if there is nothing new; VEL_NOT_FOUND if compaction
  * or the ring has overtaken the reader; or VEL_E_*, in which case the *count changes read before
@@ -88,8 +97,9 @@ vel_status changes_open(vel_changes *r, vel_engine *e, vel_collection *c, uint64
 vel_status changes_read(vel_changes *r, vel_buffer *out, size_t *count, vel_error *error);
 /* Skip the rest of frame seq + 1, which must be acknowledged. */
 void changes_pass(vel_changes *r);
-/* Wait at most `ns` until changes after frame `seq` may be available. Returns VEL_OK, VEL_BUSY on
- * timeout, VEL_END if stopped, or VEL_E_CLOSED. Call from any thread, without the GIL. */
+/* Wait at most `ns` for a change of the subject after frame `seq`. Returns VEL_OK if the reader can
+ * advance, even if only past other frames; otherwise VEL_BUSY, VEL_END if stopped, or VEL_E_CLOSED.
+ * Requires: a subject. Call from any thread, without the GIL. */
 vel_status changes_wait(vel_changes *r, uint64_t seq, int64_t ns);
 /* Interrupt the current wait and all later ones, and stop retaining log history. Call from any
  * thread. */

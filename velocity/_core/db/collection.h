@@ -26,6 +26,15 @@
 /* Begins the name of the copy that a migration builds. Lists and backups omit such collections. */
 #define COPY_PREFIX "\001migration "
 
+/* The feed readers of a collection (watchers.h). watch_lock guards it. */
+typedef struct {
+    uint64_t last_write;             /* no later frame changes it; also needs commit_lock */
+    struct vel_collection *older, **link;  /* in the engine's list; *link points to this one */
+    struct vel_changes *idle;        /* a list */
+    struct change_waiter *waiting;   /* a list */
+    uint32_t readers;                /* that are running; also read without the lock (relaxed) */
+} vel_watchers;
+
 /* The order avoids padding, since a dropped collection keeps its struct until the engine closes. */
 typedef struct vel_collection {
     /* Constant after creation, except for the name, which changes under commit_lock. */
@@ -95,6 +104,7 @@ typedef struct vel_collection {
     int64_t next_expiry;      /* atomic: no document expires earlier (expiry.h) */
     queue_state *queue;       /* commit_lock; owned; NULL until a call uses it as a queue */
     vel_waiters waiters;      /* for the jobs of a queue; commit_lock */
+    vel_watchers watchers;
     struct scan_marks *marks;  /* atomic: a list with those of each running scan (scan_marks.h) */
 } vel_collection;
 

@@ -215,11 +215,17 @@ struct vel_engine {
     bool flusher_idle;                  /* the flusher is waiting to be woken; commit_lock */
     bool spare_requested;               /* the preallocator is to map a slab region; commit_lock */
 
-    /* The feed readers (NULL if none), guarded by watch_lock, and the condition they wait on. */
+    /* The feed readers (NULL if none) and their waits (watchers.h), guarded by watch_lock. */
     vel_changes *changes;
+    vel_collection *last_written;  /* the start of a list */
+    uint64_t last_watched_write;   /* the last frame that changes a collection with a reader */
+    uint64_t woken_seq;            /* the waiters have been woken for the frames up to it */
+    uint32_t readers_of_all;       /* running readers without a collection */
     vel_change_ring ring;  /* memory-only mode, while a reader exists */
     pthread_mutex_t watch_lock;
     pthread_cond_t watch_wake;
+
+    uint64_t checksum;  /* of a replica's documents; only for its applying thread (replica.h) */
 
     vel_job_timer job_timer;  /* commit_lock */
 

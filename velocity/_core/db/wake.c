@@ -133,9 +133,3 @@ static void count_progress(vel_engine *e, uint64_t *counter) {
 
 void background_note_reclaimed(vel_engine *e) { count_progress(e, &e->reclaim_count); }
 void background_end_pass(vel_engine *e) { count_progress(e, &e->passes_ended); }
-
-void changes_wake(vel_engine *e) {
-    leaf_lock(&e->watch_lock);
-    pthread_cond_broadcast(&e->watch_wake);
-    pthread_mutex_unlock(&e->watch_lock);
-}

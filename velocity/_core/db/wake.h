@@ -45,7 +45,8 @@ unsigned background_begin_pass(vel_engine *e);
 void background_note_reclaimed(vel_engine *e);
 void background_end_pass(vel_engine *e);
 
-/* Wake the threads that wait for changes. Requires: commit_lock is not held. */
+/* Wake the threads that wait for the changes made since the last call (watchers.h). Requires:
+ * commit_lock is not held. */
 void changes_wake(vel_engine *e);
 
 /* Long operations call this between releasing and retaking commit_lock. A mutex is not fair: a

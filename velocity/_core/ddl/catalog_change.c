@@ -5,6 +5,7 @@
 #include "db/catalog.h"
 #include "db/column_memory.h"
 #include "db/wake.h"
+#include "db/watchers.h"
 #include "db/work.h"
 #include "index/index.h"
 #include "keydir/expiries.h"
@@ -14,6 +15,7 @@
 #include "value/name_define.h"
 #include "write/cache_mode.h"
 #include "write/ids.h"
+#include "write/replica.h"
 #include "write/request_mark.h"
 
 /* --- the manifest ----------------------------------------------------------------------------- */
@@ -488,6 +490,8 @@ void catalog_mark_dropped(vel_engine *e, vel_collection *c) {
     catalog_remove(e, c);
     pthread_mutex_unlock(&e->lookup_lock);
     waiters_wake_all(e, c);
+    watchers_note(e, c, e->log.seq + 1);
+    replica_add_checksum(e, c, -c->checksum);
     expiry_close(&e->expiry, &c->expiry);
     expiries_uncharge(e);
     expiries_update_next(e);

@@ -2,7 +2,9 @@
 #include "follow/frames.h"
 
 #include "checkpoint/checkpoint.h"
+#include "db/catalog.h"
 #include "db/wake.h"
+#include "db/watchers.h"
 #include "follow/collections.h"
 #include "follow/frame_overlay.h"
 #include "keydir/evict.h"
@@ -87,6 +89,17 @@ static vel_status enter_segment(vel_follower *f) {
     return VEL_OK;
 }
 
+static void note_watched(vel_engine *e, const uint8_t *frame) {
+    const uint8_t *at = frame + FRAME_HEADER_SIZE;
+    for (uint32_t left = load_u32(frame + 16); left; left--) {
+        segment_op op;
+        op_view(at, &op);
+        at += op.size;
+        vel_collection *c = catalog_by_id(e, op.collection);
+        if (c) watchers_note(e, c, e->log.seq + 1);
+    }
+}
+
 /* Requires commit_lock. */
 static vel_status apply_frame(vel_follower *f, const uint8_t *frame, vel_error *error) {
     engine_requires_lock(f->e);
@@ -103,6 +116,7 @@ static vel_status apply_frame(vel_follower *f, const uint8_t *frame, vel_error *
         return vel_fail(error, VEL_E_CORRUPT, 0, s->path, s->tail,
                         "corrupt log data: a frame refers to an unknown collection");
     if (status) return status;
+    if (watchers_exist(e)) note_watched(e, frame);
     f->done = 0;
     s->tail += load_u32(frame);
     s->allocated = s->synced = s->tail;

@@ -6,6 +6,7 @@
 #include "db/catalog.h"
 #include "db/publication.h"
 #include "db/wake.h"
+#include "db/watchers.h"
 #include "follow/collections.h"
 #include "follow/transition.h"
 #include "keydir/partition.h"
@@ -327,6 +328,8 @@ static vel_status change_all(resync_state *x) {
     collections_clear(e, &dropped);  /* while their segments are in the log */
     if (!status) epoch_wait();
     commit_lock_take(&e->commit_lock);
+    for (uint32_t i = 0; i < e->alive_count && !status; i++)  /* the missed frames are unknown */
+        watchers_note(e, e->alive[i], x->fresh->log.seq);
     if (!status && !(status = install_segments(x))) {
         atomic_set_release(&e->log.seq, x->fresh->log.seq);
         atomic_set_release(&e->log.durable_seq, x->fresh->log.seq);

@@ -11,6 +11,7 @@
 #include "db/catalog.h"
 #include "db/engine.h"
 #include "db/wake.h"
+#include "db/watchers.h"
 #include "db/work.h"
 #include "ddl/catalog_change.h"
 #include "index/index.h"
@@ -297,7 +298,7 @@ vel_status engine_close(vel_engine *e, vel_error *error) {
         return VEL_E_CLOSED;
     }
     snapshots_close(e);
-    changes_wake(e);
+    watchers_wake_all(e);
     job_timer_stop(e);
     background_stop(e);
     commit_lock_take(&e->commit_lock);

@@ -6,6 +6,7 @@
 #include "db/catalog.h"
 #include "db/column_memory.h"
 #include "db/publication.h"
+#include "db/watchers.h"
 #include "db/yield.h"
 #include "index/index.h"
 #include "keydir/expiries.h"
@@ -390,6 +391,11 @@ VEL_INLINE bool only_deletes(const batch *b, size_t count) {
     return only;
 }
 
+static void note_watched(const batch *b, size_t count) {
+    for (size_t i = 0; i < count; i++)
+        if (b->plans[i].writes) watchers_note(b->e, b->writes[i].collection, b->e->log.seq + 1);
+}
+
 /* Add the batch to the change ring: in memory-only mode, while the feed has a reader. */
 static void fill_ring(const batch *b, size_t count) {
     vel_engine *e = b->e;
@@ -463,6 +469,7 @@ VEL_INLINE vel_status apply_locked(vel_engine *e, vel_write *writes, write_plan 
     }
     if (vel_unlikely(status)) defines_revert(&defines);
     if (!status) {
+        if (vel_unlikely(watchers_exist(e))) note_watched(&b, count);
         if (frame) log_end(&e->log, b.frame_size, 1);
         else atomic_set_release(&e->log.seq, e->log.seq + 1);
         b.seq = e->log.seq;

@@ -102,11 +102,12 @@ bool reclaim_memory(vel_engine *e, bool *defragmented) {
     return freed;
 }
 
-vel_status changes_open_reclaiming(vel_changes *r, vel_engine *e, vel_collection *c, uint64_t since,
-                                   uint32_t position, uint64_t *floor, uint64_t *newest) {
+vel_status changes_open_reclaiming(vel_changes *r, vel_engine *e, vel_collection *c,
+                                   vel_collection *subject, uint64_t since, uint32_t position,
+                                   uint64_t *floor, uint64_t *newest) {
     vel_status status;
     bool defragmented = false;
-    do status = changes_open(r, e, c, since, position, MODE_BLOCKING, floor, newest);
+    do status = changes_open(r, e, c, subject, since, position, MODE_BLOCKING, floor, newest);
     while (status == VEL_E_MEMORY_LIMIT && reclaim_memory(e, &defragmented));
     return status;
 }

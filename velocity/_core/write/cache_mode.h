@@ -18,7 +18,8 @@ vel_status apply_evicting(vel_engine *e, vel_write *writes, size_t count, vel_ch
  * as defragment_once does. Without the GIL. */
 bool reclaim_memory(vel_engine *e, bool *defragmented);
 /* changes_open that calls reclaim_memory and retries if the change ring does not fit. */
-vel_status changes_open_reclaiming(vel_changes *r, vel_engine *e, vel_collection *c, uint64_t since,
-                                   uint32_t position, uint64_t *floor, uint64_t *newest);
+vel_status changes_open_reclaiming(vel_changes *r, vel_engine *e, vel_collection *c,
+                                   vel_collection *subject, uint64_t since, uint32_t position,
+                                   uint64_t *floor, uint64_t *newest);
 
 #endif

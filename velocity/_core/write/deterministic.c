@@ -1,6 +1,8 @@
 /* deterministic.c: see deterministic.h. */
 #include "write/deterministic.h"
 
+#include "write/replica.h"
+
 /* The log's time is earlier than the last timestamp. Tombstones must not appear to be older than
  * the cleaning of a segment (stamp.h), also after a crash. */
 static vel_status step_back(vel_engine *e, int64_t now, vel_error *error) {
@@ -41,6 +43,6 @@ vel_status apply_deterministic(vel_engine *e, vel_write *writes, size_t count, v
     status = (e->marker ? apply_marked : apply_batch)(e, writes, count, choose, context, now, flags,
                                                       outcome, error);
     for (size_t i = 0; i < count && !status; i++)
-        writes[i].collection->checksum += writes[i].checksum_change;
+        replica_add_checksum(e, writes[i].collection, writes[i].checksum_change);
     return status;
 }

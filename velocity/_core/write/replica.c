@@ -4,11 +4,16 @@
 #include "scan/scan.h"
 #include "value/checksum.h"
 
+typedef struct {
+    vel_names *names;
+    uint64_t checksum;
+} collection_sum;
+
 static vel_status add_record(void *context, vel_engine *e, const uint8_t *record) {
-    vel_collection *c = context;
+    collection_sum *sum = context;
     vel_record r;
     record_read(record, &r);
-    c->checksum += record_checksum(&r, c->names);
+    sum->checksum += record_checksum(&r, sum->names);
     return VEL_OK;
 }
 
@@ -17,22 +22,15 @@ vel_status replica_track(vel_engine *e, vel_collection *c, vel_error *error) {
     vel_status status = engine_enter(e);
     if (status) return status;
     vel_walk walk = {0};
-    c->checksum = 0;
-    while (!status && !walk.done) status = engine_visit_next(e, c, &walk, add_record, c, error);
+    collection_sum sum = {.names = c->names};
+    while (!status && !walk.done) status = engine_visit_next(e, c, &walk, add_record, &sum, error);
     c->tracked = !status;
+    replica_add_checksum(e, c, sum.checksum);
     engine_leave(e);
     return status;
 }
 
-uint64_t replica_checksum(const vel_engine *e) {
-    uint64_t sum = 0;
-    for (uint32_t i = 0; i < e->alive_count; i++) {
-        const vel_collection *c = e->alive[i];
-        /* An odd factor loses no bits, and ties the documents to their collection. */
-        if (c->tracked) sum += c->checksum * (2 * (uint64_t)c->id + 1);
-    }
-    return sum;
-}
+uint64_t replica_checksum(const vel_engine *e) { return e->checksum; }
 
 void replica_skip_ids(vel_engine *e, uint32_t id) {
     commit_lock_take(&e->commit_lock);

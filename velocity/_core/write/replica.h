@@ -13,6 +13,13 @@
 /* Compute a collection's checksum from its records, and maintain it from now on. Does nothing if it
  * is already maintained. Requires: the fixed time is before every expiry. */
 vel_status replica_track(vel_engine *e, vel_collection *c, vel_error *error);
+/* Add to the checksum of a collection, if it is tracked. */
+VEL_INLINE void replica_add_checksum(vel_engine *e, vel_collection *c, uint64_t change) {
+    if (!c->tracked) return;
+    c->checksum += change;
+    /* An odd factor loses no bits, and ties the documents to their collection. */
+    e->checksum += change * (2 * (uint64_t)c->id + 1);
+}
 /* The checksum of the documents of all tracked collections. */
 uint64_t replica_checksum(const vel_engine *e);
 /* Give the next collection an id of at least `id`. */

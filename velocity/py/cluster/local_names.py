@@ -10,16 +10,17 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
-from typing import Any
+from typing import Any, NamedTuple
 
-from velocity._core.engine import CollectionBase, Engine, catalog_version
-from velocity._core.errors import NotFoundError, SchemaError, VelocityError
+from velocity._core.engine import Engine
+from velocity._core.errors import SchemaError, VelocityError
 from velocity._core.loggers import logger
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import METHODS
 from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.raft.members import REPLICA_META
+from velocity.py.cluster.state.catalog_cursor import CatalogCursor, find_collection
 from velocity.py.cluster.state.reservations import (
     NAME_MAX,
     displaced,
@@ -33,21 +34,28 @@ CHECK_INTERVAL = 0.5  # seconds
 BATCH_SIZE = 1000  # reservations per entry
 
 
+class _Cursors(NamedTuple):
+    """The end of the last reconciliation."""
+
+    local: CatalogCursor
+    replicated: CatalogCursor
+    version: int  # of the cluster's protocol
+
+
 class LocalNames:
     """`engine` has the local collections, and `rename` renames one of them. Thread-safe."""
 
     def __init__(self, node: Node, engine: Engine, rename: Callable[[str, str], bool]) -> None:
         self._node, self._engine, self._rename = node, engine, rename
         self._lock = threading.RLock()  # so that a name is not released before it is used
-        self._reconciled: object = None  # the catalogs' versions at the last reconciliation
+        self._reconciled: _Cursors | None = None  # None: all names must be reconciled
         self._renamed: dict[str, str] = {}  # the former names, by new name
 
     def exists(self, name: str) -> bool:
         try:
-            CollectionBase(self._engine, name)
-        except (NotFoundError, SchemaError):
+            return find_collection(self._engine, name) is not None
+        except SchemaError:
             return False
-        return True
 
     @contextmanager
     def changing(self, old: str | None = None, new: str | None = None) -> Iterator[None]:
@@ -56,7 +64,6 @@ class LocalNames:
         A replicated collection that was created before the reservation is visible in the block.
         """
         with self._lock:
-            self._reconciled = None
             self._try(self._reserve, new)
             try:
                 yield
@@ -66,8 +73,10 @@ class LocalNames:
 
     def _try(self, change: Callable[[list[str]], None], name: object) -> None:
         if isinstance(name, str) and len(name) <= NAME_MAX and self._node.leader is not None:
-            with suppress(VelocityError):  # `run` makes up for it
+            try:
                 change([name])
+            except VelocityError:  # `run` makes up for it
+                self._reconciled = None
 
     def _reserve(self, names: Iterable[str]) -> None:
         self._write("put_many", [[reservation(self._node.name, name), {}] for name in names])
@@ -90,27 +99,51 @@ class LocalNames:
         """Until the node stops, reconcile the names after each change of a catalog."""
         while not self._node.wait_for_stop(CHECK_INTERVAL):
             with suppress(VelocityError):  # the node reports its outages
-                if self._node.leader is not None and self._reconciled != self._versions():
+                if self._node.leader is not None and self._has_changes():
                     self._node.read_barrier(PATIENCE)
                     self._reconcile()
 
-    def _versions(self) -> object:
-        replica = self._node.replica
-        catalogs = map(catalog_version, (self._engine, replica.engine))
-        return replica.engine.uuid, replica.members.version, *catalogs
+    def _valid_cursors(self) -> _Cursors | None:
+        """Return None if the replica or the protocol version is new."""
+        cursors, replica = self._reconciled, self._node.replica
+        if cursors is None or cursors.replicated.engine is not replica.engine:
+            return None
+        return cursors if cursors.version == replica.members.version else None
+
+    def _has_changes(self) -> bool:
+        cursors = self._valid_cursors()
+        return cursors is None or not (cursors.local.is_current and cursors.replicated.is_current)
 
     def _reconcile(self) -> None:
-        prefix = reservation(self._node.name, "")
+        replica = self._node.replica
         with self._lock:
-            versions = self._versions()
-            self.rename_displaced()
-            local = set(self._engine.list_collections())
-            reserved = self._node.replica.reading(
-                lambda db: {each.id[len(prefix) :] for each in db[REPLICA_META].scan(prefix=prefix)}
+            cursors = self._valid_cursors() or _Cursors(
+                CatalogCursor(self._engine), CatalogCursor(replica.engine), replica.members.version
             )
-            self._reserve(local - reserved)
-            self._release(reserved - local)
-            self._reconciled = versions
+            self._reconciled = None  # a reservation that fails may still take effect
+            with (
+                cursors.replicated.advancing(()) as replicated,
+                cursors.local.advancing(self._reserved_names()) as local,
+            ):
+                existing = filter(self.exists, {*local, *replicated})
+                if any(find_collection(cursors.replicated.engine, n) is not None for n in existing):
+                    self.rename_displaced()
+                self._correct_reservations(local)
+            self._reconciled = cursors
+
+    def _correct_reservations(self, names: list[str]) -> None:
+        ids = [reservation(self._node.name, name) for name in names]
+        found = self._node.replica.reading(lambda db: db[REPLICA_META].get_many(ids))
+        reserved = {name for name, each in zip(names, found, strict=True) if each is not None}
+        self._reserve(set(filter(self.exists, names)) - reserved)
+        self._release(reserved)
+
+    def _reserved_names(self) -> Iterator[str]:
+        """Yield all names that this node has reserved. They are read only on demand."""
+        prefix = reservation(self._node.name, "")
+        found = self._node.replica.reading(lambda db: list(db[REPLICA_META].scan(prefix=prefix)))
+        for each in found:
+            yield each.id[len(prefix) :]
 
     def _displaced(self) -> dict[str, str]:
         replicated = self._node.replica.reading(VelocityDB.list_collections)

@@ -31,6 +31,7 @@ from velocity.py.embedded.collection import EmbeddedCollection, direct
 from velocity.py.embedded.copies import reject_copy_name
 from velocity.py.embedded.metadata import SHARD, mark_unsharded, pack_definition, read_metadata
 from velocity.py.embedded.opening import close_handle, open_handle
+from velocity.py.embedded.write_feed import EngineWriteFeed, WriteFeed
 from velocity.py.language.workspace import Workspace
 from velocity.py.monitoring.status import Monitoring
 from velocity.py.platform.cgroup import machine_memory, memory_limit
@@ -343,6 +344,9 @@ class EmbeddedBackend(Backend):
             )
         base = self.admin.sequence_base
         return ChangeReader(collection, since, position, filter, make, base=base)
+
+    def write_feed(self) -> WriteFeed:
+        return EngineWriteFeed(self.engine, self.admin.sequence_base)
 
     def _last_sequence(self) -> int:
         return int(self.admin.sequence_base + self.engine.stats()["sequence"])

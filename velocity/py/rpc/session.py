@@ -46,9 +46,11 @@ class QueueIsIdle(BaseException):
 class Session:
     """The resources that one connection has open."""
 
-    def __init__(self, idle_engine: Engine | None = None) -> None:
-        """A wait on `idle_engine` raises WatchIsIdle or QueueIsIdle instead of blocking."""
-        self.idle_engine = idle_engine
+    def __init__(self, idle_engine: Engine | None = None, is_served: bool = False) -> None:
+        """Instead of blocking, a wait for the jobs of `idle_engine` raises QueueIsIdle, and a wait
+        for changes raises WatchIsIdle if `is_served`.
+        """
+        self.idle_engine, self.is_served = idle_engine, is_served
         self.watch: ServedWatch | None = None
         self.backup: BackupStream | None = None
         self.cursor: ServedCursor | None = None
@@ -274,7 +276,7 @@ def _watch(
             session.watch.close()
         session.watch = ServedWatch(direct(collection), filter, since)
     request = WatchRequest(session.watch, since, float(seconds), summarize)
-    if session.watch.collection._engine is not session.idle_engine:
+    if not session.is_served:
         return request.wait()
     if (changes := request.poll()) is None:
         raise WatchIsIdle(request)

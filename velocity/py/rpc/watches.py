@@ -51,7 +51,6 @@ class WatchRequest:
         self.watch, self._since, self._summarize = watch, since, summarize
         self.deadline = time.monotonic() + (min(seconds, WAIT_MAX) if seconds > 0 else 0.0)
         self._start = watch._reader.sequence
-        self.change_count = -1  # of the collection, before the latest poll
 
     @property
     def sequence(self) -> int:
@@ -65,7 +64,6 @@ class WatchRequest:
 
     def poll(self) -> Changes | None:
         """Like `wait`, but return None instead of blocking."""
-        self.change_count = self.watch.collection.change_count
         first = self.watch.next(0)
         if first is None and not self.watch.closed and time.monotonic() < self.deadline:
             return None

@@ -118,7 +118,7 @@ class Clients:
         client = self._admitted.get(request.connection)
         if client is None and self._shared:  # the core has admitted it
             guard = self._guard(Identity(UNRESTRICTED, request.has_types), "a local process")
-            created = Client(Session(self._engine), guard)
+            created = Client(Session(self._engine, is_served=True), guard)
             client = self._admitted.setdefault(request.connection, created)
             if not request.connected:  # `end` may have missed it
                 self.end(request)
@@ -168,7 +168,7 @@ class Clients:
             request.answer(*reply_of(error, failed=True))
             return
         request.restrict(identity.roles)
-        client = Client(Session(self._engine), guard, caller)
+        client = Client(Session(self._engine, is_served=True), guard, caller)
         self._admitted[request.connection] = client
         request.answer(WELCOME, description)
 

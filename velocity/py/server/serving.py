@@ -301,7 +301,10 @@ class Server:
                 if position:  # this one may block
                     self._core.flush()
                     self._flush_batch()
-                request.answer_later(*self._execute(client, kind, payload))
+                try:
+                    request.answer_later(*self._execute(client, kind, payload))
+                except WatchIsIdle as waiting:
+                    self._idle_watches.add(waiting.request, request)
         burst.finish()
         self._flush_batch()
 

@@ -5,13 +5,19 @@ from collections import deque
 cdef extern from "db/changes.h" nogil:
     void changes_pass(vel_changes *r)
     void changes_weaken(vel_changes *r)
-    vel_status changes_open(vel_changes *r, vel_engine *e, vel_collection *c, uint64_t since,
-                            uint32_t position, call_mode mode, uint64_t *floor, uint64_t *newest)
+    vel_status changes_open(vel_changes *r, vel_engine *e, vel_collection *c,
+                            vel_collection *subject, uint64_t since, uint32_t position,
+                            call_mode mode, uint64_t *floor, uint64_t *newest)
+
+cdef extern from "db/watchers.h" nogil:
+    vel_status watchers_list_written(vel_engine *e, uint64_t seq, uint64_t *through,
+                                     vel_buffer *out)
+    vel_status watchers_wait_any(vel_engine *e, uint64_t seq, int64_t ns)
 
 cdef extern from "write/cache_mode.h" nogil:
     vel_status changes_open_reclaiming(vel_changes *r, vel_engine *e, vel_collection *c,
-                                       uint64_t since, uint32_t position, uint64_t *floor,
-                                       uint64_t *newest)
+                                       vel_collection *subject, uint64_t since, uint32_t position,
+                                       uint64_t *floor, uint64_t *newest)
 
 cdef extern from "log/pins.h" nogil:
     int pin_open(const char *path)
@@ -41,12 +47,17 @@ cdef class ChangeReader:
     cdef bint reading               # guards against reentry from a finalizer or signal handler
 
     def __cinit__(self, CollectionBase collection not None, since=None, position=None, filter=None,
-                  make=None, set skipped=None, uint64_t base=0, bint stamped=False):
+                  make=None, set skipped=None, uint64_t base=0, bint stamped=False,
+                  CollectionBase subject=None):
         cdef uint64_t floor = 0, newest = 0
         cdef uint64_t at = CHANGES_NOW if since is None else since
         cdef uint32_t start_position = 0xFFFFFFFF if position is None else position
         cdef vel_status status
         collection._check()
+        if subject is None:
+            subject = collection
+        elif subject.e != collection.e:
+            raise ValueError("the subject must be a collection of the same engine")
         if since:  # 0 is the start of every log, and a number below `base` is beyond its end
             at = at - base if at >= base else CHANGES_NOW - 1
         self.collection, self.base, self.stamped = collection, base, stamped
@@ -55,13 +66,13 @@ cdef class ChangeReader:
         self.make, self.skipped = make, skipped
         self.ready = deque()
         with nogil:
-            status = changes_open(&self.r, collection.e, collection.c, at, start_position,
-                                  MODE_NONBLOCK, &floor, &newest)
+            status = changes_open(&self.r, collection.e, collection.c, subject.c, at,
+                                  start_position, MODE_NONBLOCK, &floor, &newest)
         if status == VEL_BUSY or status == VEL_E_MEMORY_LIMIT:
             before_commit_wait()
             with nogil:
-                status = changes_open_reclaiming(&self.r, collection.e, collection.c, at,
-                                                 start_position, &floor, &newest)
+                status = changes_open_reclaiming(&self.r, collection.e, collection.c, subject.c,
+                                                 at, start_position, &floor, &newest)
         if status == VEL_NOT_FOUND:
             raise HistoryLostError(history_text(since, base, floor, newest), base + floor)
         if status:
@@ -174,7 +185,10 @@ cdef class ChangeReader:
         return 0
 
     def wait(self, uint64_t sequence, double seconds):
-        """Block until changes may follow `sequence`, or until `stop`. Return False on timeout."""
+        """Block until changes may follow `sequence`, until `stop`, or for `seconds`.
+
+        Return whether to read again. Writes to other collections do not end the wait.
+        """
         cdef vel_status status
         cdef int64_t ns = <int64_t>(seconds * 1e9)
         self.collection._check()
@@ -194,6 +208,32 @@ cdef class ChangeReader:
         """End the current and all future waits, and discard the pending changes."""
         changes_stop(&self.r)
         self.ready.clear()
+
+
+def written_collections(Engine engine not None, uint64_t sequence):
+    cdef vel_buffer numbers
+    cdef uint64_t through
+    cdef size_t i
+    memset(&numbers, 0, sizeof(numbers))
+    engine._check()
+    try:
+        if watchers_list_written(engine.e, sequence, &through, &numbers):
+            raise MemoryError()
+        return through, [(<uint32_t *>numbers.data)[i] for i in range(numbers.size // 4)]
+    finally:
+        buffer_free(&numbers)
+
+
+def wait_for_watched_write(Engine engine not None, uint64_t sequence, double seconds):
+    cdef vel_status status
+    cdef int64_t ns = <int64_t>(seconds * 1e9)
+    engine._check()
+    with nogil:
+        status = watchers_wait_any(engine.e, sequence, ns)
+        gil_request()
+    gil_acquired()
+    if status < 0:
+        raise_status(engine.e, status, NULL)
 
 
 @cython.final

@@ -60,6 +60,7 @@ cdef class Engine:
     cdef vel_follower *follower  # only in the root of an engine opened read-only; else NULL
     cdef Engine _local_owner  # in a follower: the directory's latest owner in this process
     cdef uint32_t _catalog_changes  # an owner's catalog changes; in a follower, those applied
+    cdef object _changed_names  # a deque with the names in each of the last ones, or None
     cdef Engine _root       # the root handle; None in the root itself
     cdef uint32_t _handles  # open handles of the root; guarded by its critical section
     cdef uint32_t _limits   # HANDLE_CLOSED, READ_ONLY, LOCAL_OWNER; atomic
@@ -254,7 +255,7 @@ cdef class Engine:
         cdef size_t data_size = len(metadata)
         with nogil:
             status = catalog_create(self.e, bytes, size, level, data, data_size, &c, &error)
-        count_catalog_change(self.root)
+        count_catalog_change(self.root, (name,))
         if status < 0:
             raise_status(self.e, status, &error)
         return status == VEL_OK
@@ -271,7 +272,7 @@ cdef class Engine:
         cdef size_t size = len(encoded), new_size = len(new_encoded)
         with nogil:
             status = catalog_rename(self.e, bytes, size, new_bytes, new_size, &error)
-        count_catalog_change(self.root)
+        count_catalog_change(self.root, (name, new_name))
         if status == VEL_NOT_FOUND:
             raise collection_not_found(name)
         if status < 0:
@@ -289,7 +290,7 @@ cdef class Engine:
         cdef size_t size = len(encoded)
         with nogil:
             status = catalog_drop(self.e, bytes, size, &c, &error)
-        count_catalog_change(self.root)
+        count_catalog_change(self.root, (name,))
         if status == VEL_OK:
             self._forget_filters(c.id)
         if c != NULL:
@@ -306,7 +307,7 @@ cdef class Engine:
         collection._check()  # as in set_metadata
         with nogil:
             status = catalog_replace(self.e, collection.c, copy.c, &error)
-        count_catalog_change(self.root)
+        count_catalog_change(self.root, (collection.name, copy.name))
         if status == VEL_NOT_FOUND:
             raise collection_dropped_error(collection.name)
         if status:
@@ -359,7 +360,7 @@ cdef class Engine:
         collection._check()  # a rename waits for the caller (py/embedded/evolve.py)
         with nogil:
             status = catalog_set_metadata(self.e, collection.c, data, size, &error)
-        count_catalog_change(self.root)
+        count_catalog_change(self.root, (collection.name,))
         if status:
             collection._check()
             raise_status(self.e, status, &error)

@@ -45,9 +45,12 @@ def set_local_owner(Engine root not None, Engine owner not None):
             root._local_owner, root._catalog_changes = owner, owner._catalog_changes - 1
 
 
-cdef void count_catalog_change(Engine root) noexcept:
+cdef int count_catalog_change(Engine root, tuple names) except -1:
     with cython.critical_section(root):
         atomic_set_release(&root._catalog_changes, root._catalog_changes + 1)
+        if root._changed_names is not None:
+            root._changed_names.append(names)
+    return 0
 
 
 cdef void follow_local_owner(Engine root) noexcept:

@@ -11,6 +11,8 @@ cdef extern from "write/replica.h" nogil:
 cdef extern from "write/soft_limit.h" nogil:
     vel_status soft_limit_check(vel_engine *e, uint64_t size, bint headroom, bint nonblock)
 
+cdef int CATALOG_CHANGES_KEPT = 256
+
 
 def set_applying(Engine engine not None, bint applying):
     """Allow this thread, and no other, to change a replica, or allow none."""
@@ -42,6 +44,17 @@ def documents_checksum(Engine engine not None):
 def catalog_version(Engine engine not None):
     """Return a counter of the engine's catalog changes since it was opened."""
     return (<Engine>engine.root)._catalog_changes
+
+
+def changed_names(Engine engine not None, version):
+    cdef Engine root = engine.root
+    with cython.critical_section(root):
+        if root._changed_names is None:
+            root._changed_names = deque(maxlen=CATALOG_CHANGES_KEPT)
+        current, changes = root._catalog_changes, list(root._changed_names)
+    if version is None or not 0 <= current - version <= len(changes):
+        return current, None
+    return current, set().union(*changes[len(changes) - (current - version):])
 
 
 def next_collection_number(Engine engine not None):

@@ -33,6 +33,7 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import Call, Target
 from velocity.py.cluster.raft.members import CLOCKS_PREFIX, EVENTUAL_META
+from velocity.py.cluster.state.catalog_cursor import find_collection
 from velocity.py.cluster.state.rewrites import Rewriter, wait_until_sent
 from velocity.py.cluster.state.sequences import per_node_base
 from velocity.py.config.settings import Config
@@ -287,8 +288,11 @@ class EventualDatabase(VelocityDB):
         self.backend.own = self.own
         stored: Mapping[str, int] = self.own.get(NUMBERS) or {}
         for collection, number in stored.items():
-            if collection in self:
+            if self._has(collection):
                 self._register(collection, number)
+
+    def _has(self, name: str) -> bool:
+        return find_collection(self.engine, name) is not None
 
     def _register(self, name: str, number: int) -> None:
         records = f"{CLOCKS_PREFIX}{number}"
@@ -308,8 +312,9 @@ class EventualDatabase(VelocityDB):
 
     @property
     def numbers(self) -> dict[str, int]:
-        """The numbers of the collections by name, the same on all nodes."""
-        return dict(self.backend.numbers)
+        """The numbers of the collections by name, the same on all nodes. Only `arrange` changes
+        them, so other threads must iterate over a copy."""
+        return self.backend.numbers
 
     def layout(self) -> Layout:
         """The collections as `arrange` takes them."""
@@ -318,14 +323,16 @@ class EventualDatabase(VelocityDB):
             for name, number in self.backend.numbers.items()
         }
 
-    def arrange(self, layout: Layout) -> list[str]:
-        """Create, drop and redefine collections until they match the layout.
+    def arrange(self, layout: Layout, names: Iterable[str] | None = None) -> list[str]:
+        """Create, drop and redefine collections until they match the layout. It covers all of
+        them, or only those in `names`.
 
         Returns the names of the existing collections that have a new schema.
         """
         evolved = []
         numbers = self.backend.numbers
-        before = dict(numbers)
+        covered = {*(numbers if names is None else names), *layout}
+        before = {name: numbers[name] for name in sorted(covered) if name in numbers}
         for name, number in before.items():
             if layout.get(name, (0, b""))[0] != number:
                 self.drop_collection(name)
@@ -333,7 +340,7 @@ class EventualDatabase(VelocityDB):
                 del numbers[name]
         for name, (number, metadata) in layout.items():
             if name not in numbers:
-                if f"{CLOCKS_PREFIX}{number}" not in self:  # else only its number was not stored
+                if not self._has(f"{CLOCKS_PREFIX}{number}"):  # else only its number was not stored
                     self.engine.drop_collection(name)  # a crash may have left one
                 self.engine.create_collection(name, Consistency.EVENTUAL.level, metadata)
                 self._register(name, number)
@@ -341,14 +348,14 @@ class EventualDatabase(VelocityDB):
             if wanted.get("schema") not in (None, read_metadata(collection).get("schema")):
                 evolved.append(name)
             self._define(collection, wanted)
-        if numbers != before:
+        if before != {name: number for name, (number, _) in layout.items()}:
             self.own.put(NUMBERS, numbers)
         return evolved
 
     def store_numbers(self) -> None:
         """Record the collections that an interrupted `arrange` has created or dropped."""
-        for name in self.numbers:
-            if name not in self:
+        for name in list(self.numbers):
+            if not self._has(name):
                 del self.backend.numbers[name]
                 self.backend.clock_records.pop(name, None)
         self.own.put(NUMBERS, self.numbers)

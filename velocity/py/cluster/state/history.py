@@ -20,10 +20,11 @@ from collections.abc import Callable, Iterable, Iterator
 from itertools import groupby, takewhile
 from operator import itemgetter, length_hint
 from typing import Any, NamedTuple
+from weakref import WeakValueDictionary
 
 from velocity._core.document import Document, _copied
-from velocity._core.engine import ChangeReader
-from velocity._core.errors import HistoryLostError, QueryError
+from velocity._core.engine import ChangeReader, written_collections
+from velocity._core.errors import HistoryLostError, QueryError, database_closed
 from velocity.py.api.attempts import Attempts
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.watch import MakeEvent
@@ -39,6 +40,7 @@ from velocity.py.cluster.state.sequences import (
 from velocity.py.embedded.collection import EmbeddedCollection, direct
 from velocity.py.embedded.history_start import check_resumable
 from velocity.py.embedded.metadata import read_metadata
+from velocity.py.embedded.write_feed import Written
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.rpc.session import handle_of
 from velocity.py.runtime.threads import no_op
@@ -69,7 +71,7 @@ class Tip(NamedTuple):
 
 
 class History:
-    """The history of a replica, across snapshots.
+    """The history of a replica, across snapshots. It is also its WriteFeed.
 
     Args:
         reading: Replica.reading.
@@ -80,29 +82,73 @@ class History:
     def __init__(self, reading: Callable[[Callable[[Any], bool]], bool]) -> None:
         self.reading = reading
         self._lock = threading.Lock()
-        self.changed = threading.Condition(self._lock)
-        self.is_watched = False  # a reader has waited for `changed`
+        # By the number of each collection that has a reader. It is notified of changes.
+        self._conditions: WeakValueDictionary[int, threading.Condition] = WeakValueDictionary()
+        self._any_written = threading.Condition(self._lock)  # notified along with each of those
+        self._last_writes: dict[int, int] = {}  # `applied` after each one's last write, in order
         self.closed = False
         self.check_serving: Callable[[], object] = no_op  # raises if changes must not be delivered
 
     def advance(self, tip: Tip) -> None:
+        """Publish the end of the history, and wake the readers of the changed collections."""
         with self._lock:
+            changed = self._changed_until(tip) if self._conditions else []
             self.tip = tip
-            if self.is_watched:
-                self.changed.notify_all()
+            for number in changed:
+                if (condition := self._conditions.get(number)) is not None:
+                    self._last_writes.pop(number, None)
+                    self._last_writes[number] = tip.applied
+                    condition.notify_all()
+                    self._any_written.notify_all()
+
+    def _changed_until(self, tip: Tip) -> list[int]:
+        if tip.db is self.tip.db:
+            return written_collections(tip.meta._engine, self.tip.frame)[1]
+        self._last_writes.clear()
+        return list(self._conditions)
 
     def close(self) -> None:
-        with self.changed:
+        with self._lock:
             self.closed = True
-            self.changed.notify_all()
+            for condition in (self._any_written, *self._conditions.values()):
+                condition.notify_all()
 
-    def markers(self, tip: Tip, frame: int) -> ChangeReader:
-        """Return a reader that yields (frame, marker) for the batches after `frame`."""
+    def follow(self, number: int) -> threading.Condition:
+        """Record the writes to a collection while the result exists. They notify it."""
+        with self._lock:
+            return self._conditions.setdefault(number, threading.Condition(self._lock))
+
+    def is_written_after(self, number: int, sequence: int) -> bool:
+        return self._last_writes.get(number, 0) > sequence
+
+    def written_after(self, sequence: int) -> Written:
+        with self._lock:
+            return Written(self.tip.applied, self._numbers_after(sequence))
+
+    def wait(self, sequence: int, seconds: float) -> None:
+        with self._lock:
+            if not self.closed and not self._numbers_after(sequence):
+                self._any_written.wait(seconds)
+        if self.closed:
+            raise database_closed()
+
+    def _numbers_after(self, sequence: int) -> list[int]:
+        newest_first = reversed(self._last_writes)
+        return list(takewhile(lambda each: self.is_written_after(each, sequence), newest_first))
+
+    def markers(
+        self, tip: Tip, frame: int, subject: EmbeddedCollection | None = None
+    ) -> ChangeReader:
+        """Return a reader that yields (frame, marker) for the batches after `frame`.
+
+        It may omit those that do not change `subject`.
+        """
 
         def make(kind: str, id: str, marker: Document | None, *numbers: int) -> Any:
             return (numbers[1], marker) if id == APPLIED else None
 
-        return ChangeReader(tip.meta, frame, filter={"calls": {"$exists": True}}, make=make)
+        is_marker = {"calls": {"$exists": True}}
+        return ChangeReader(tip.meta, frame, filter=is_marker, make=make, subject=subject)
 
     def seek(self, tip: Tip, sequence: int) -> int:
         """Return a frame that precedes all changes from `sequence` on. Raises HistoryLostError."""
@@ -174,7 +220,7 @@ class _Feed:
         try:
             frame = history.seek(tip, sequence)
             self._changes = ChangeReader(collection, frame, stamped=True)
-            self._marker_reader = history.markers(tip, frame)
+            self._marker_reader = history.markers(tip, frame, collection)
         except HistoryLostError:  # a compaction may end at any time
             raise history.lost(tip) from None
         self._markers: dict[int, Marker] = {}  # by frame
@@ -254,6 +300,7 @@ class ReplicaReader:
         self._named = collection.name, collection._number
         self._ready: Iterator[ChangeEvent] = iter([])
         self._stopped = False
+        self._changed = history.follow(collection._number)
         tip = history.tip
         self._done = _start(tip, since, position)  # the changes up to here are read
         if since and collection._native_types:
@@ -321,21 +368,25 @@ class ReplicaReader:
         return more
 
     def wait(self, sequence: int, seconds: float) -> bool:
-        """Block until changes may follow `sequence`, or until `stop`. Return False on timeout."""
-        history = self._history
+        """Block until changes may follow `sequence`, until `stop`, or for `seconds`.
+
+        Return whether to read again. Writes to other collections do not end the wait.
+        """
+        history, number = self._history, self._named[1]
         history.check_serving()
-        with history.changed:
-            history.is_watched = True
-            return history.changed.wait_for(
-                lambda: history.tip.applied > sequence or self._stopped or history.closed, seconds
-            )
+
+        def is_over() -> bool:
+            return history.is_written_after(number, sequence) or self._stopped or history.closed
+
+        with self._changed:
+            return self._changed.wait_for(is_over, seconds) or history.tip.applied > sequence
 
     def stop(self) -> None:
         """End the current and all future waits, and discard the pending changes."""
         self._stopped, self._ready = True, iter([])
         self._feed.stop()
-        with self._history.changed:
-            self._history.changed.notify_all()
+        with self._changed:
+            self._changed.notify_all()
 
 
 def _start(tip: Tip, since: int | None, position: int | None) -> Position:

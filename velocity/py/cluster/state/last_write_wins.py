@@ -9,7 +9,7 @@ that the watermarks of all members have ever reached.
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from itertools import islice
 from typing import Any, NamedTuple
@@ -103,9 +103,9 @@ class Merger:
 
         return [each for each in writes if not revives(Write(*decode_value(each)))]
 
-    def arrange(self, layout: Layout) -> None:
-        """Make the collections match the layout, and apply new schemas to the unsent writes."""
-        for name in self.db.arrange(layout):
+    def arrange(self, layout: Layout, names: Iterable[str] | None = None) -> None:
+        """As EventualDatabase.arrange, and apply new schemas to the unsent writes."""
+        for name in self.db.arrange(layout, names):
             rewriter = self.db.backend.rewriter(self.db.documents(name))
             for id in self._unsent_ids(name):
                 with suppress(ConflictError, MemoryLimitError, SchemaError):  # it is sent as it is
@@ -201,8 +201,7 @@ class Merger:
         limit = min((self.watermarks.get(name, 0) for name in members), default=0)
         if limit <= self._collected_to:  # records created since the last collection are newer
             return
-        for name in self.db.numbers:
-            clock_records = self.db.clock_records(name)
+        for clock_records in filter(len, self.db.backend.clock_records.copy().values()):
             old = (record for record in clock_records.scan() if record._stamp < limit)
             while batch := list(islice(old, BATCH_SIZE)):
                 self._drop(clock_records, batch)

@@ -19,19 +19,19 @@ from glob import glob
 from itertools import filterfalse, islice
 from typing import Any
 
-from velocity._core.engine import Engine, catalog_version
+from velocity._core.engine import Engine
 from velocity.py.api.methods import MERGE
 from velocity.py.backup.restore import restore
 from velocity.py.cluster.raft.entries import CallBatch, unpack
 from velocity.py.cluster.raft.log import LogEntry
 from velocity.py.cluster.raft.members import APPLIED, EVENTUAL_META, REPLICA_META, Members
+from velocity.py.cluster.state.catalog_cursor import CatalogCursor, find_collection
 from velocity.py.cluster.state.chunks import merge_arguments
 from velocity.py.cluster.state.eventual import EventualConfig, EventualDatabase, Layout
 from velocity.py.cluster.state.last_write_wins import BATCH_SIZE, Merger, write_row
 from velocity.py.cluster.state.outbox import Payload
 from velocity.py.cluster.state.replica import BY_ID, Replica, Reply, Supervisor, is_merge
 from velocity.py.cluster.state.snapshots import Snapshot, SnapshotSink
-from velocity.py.embedded.collection import direct
 from velocity.py.records.enums import Consistency
 from velocity.py.runtime.files import retry_interrupted
 from velocity.py.wire.values import encoded
@@ -61,7 +61,6 @@ class DocumentStateMachine:
         self._on_applied, self._settings, self.name = applied, settings, name
         self._directory = os.path.join(data_dir, "eventual")
         self._snapshot: Snapshot | None = None
-        self._arranged: int | None = None  # the replica's catalog version at the last `arrange`
         # Incremented whenever the log may have changed the set of eventual collections.
         self._catalog_version = 0
         # The last merge call from this node: catalog version, call, arguments without writes.
@@ -77,6 +76,7 @@ class DocumentStateMachine:
             self.replica.close()
             raise
         self.merger = Merger(self.eventual, name)
+        self._arranged = CatalogCursor(self.replica.engine)  # at the last `arrange`
         self._follow_catalog()
         if not self.merger.applied[0]:
             self._import_existing()
@@ -213,24 +213,23 @@ class DocumentStateMachine:
 
     def _follow_catalog(self) -> None:
         """Make the eventual collections match the replica's catalog, unless they are ahead."""
-        version = catalog_version(self.replica.engine)
-        if version != self._arranged and self.merger.applied[0] <= self.replica.applied[0]:
-            self.merger.arrange(self._layout())
-            self._arranged = version
+        if not self._arranged.is_current and self.merger.applied[0] <= self.replica.applied[0]:
+            with self._arranged.advancing(self.eventual.numbers) as names:
+                self.merger.arrange(self._layout(names), names)
             self._catalog_version += 1
 
-    def _layout(self) -> Layout:
-        """Return the eventual collections that should exist.
+    def _layout(self, names: list[str]) -> Layout:
+        """Return those of `names` that should be eventual collections.
 
         The replica has an empty placeholder for each, so that all nodes agree on their names,
         schemas and indexes.
         """
-        db = self.replica.db
-        handles = [db.collection(name) for name in db.list_collections()]
+        engine, level = self.replica.engine, Consistency.EVENTUAL.level
+        found = (find_collection(engine, name) for name in names)
         return {
-            each.name: (each._number, self.replica.engine.metadata(direct(each)))
-            for each in handles
-            if each.consistency is Consistency.EVENTUAL and each.name != EVENTUAL_META
+            each.name: (each._number, engine.metadata(each))
+            for each in found
+            if each is not None and each.level == level and each.name != EVENTUAL_META
         }
 
     def last_entry_for(self, document: Any, entries: Sequence[LogEntry]) -> tuple[int, int] | None:
@@ -306,7 +305,7 @@ class DocumentStateMachine:
         self.replica.reopen()
         self.eventual.store_numbers()
         self.merger = Merger(self.eventual, self.name)
-        self._arranged = None
+        self._arranged = CatalogCursor(self.replica.engine)
         self._follow_catalog()
 
     def snapshot_sink(self) -> SnapshotSink:
@@ -326,7 +325,7 @@ class DocumentStateMachine:
         shutil.rmtree(staging)
         self._catalog_version += 1
         self.replica.install(replicated)
-        self._arranged = None
+        self._arranged = CatalogCursor(self.replica.engine)
         self.eventual.backend.alone = len(self.members.all) == 1
         if (outgoing := self._snapshot) is not None:
             outgoing.obsolete = True

@@ -2,20 +2,27 @@
 
 The change feed identifies the documents that were written on this node, and only the last write of
 each is sent. If the feed's history is lost, a full scan finds the writes that are newer than this
-node's last replicated watermark.
+node's last replicated watermark. Only the *active* collections are read: those that were written
+since they were last found to have nothing to send.
 """
 
 from __future__ import annotations
 
-import math
 import time
 from collections.abc import Callable
 from contextlib import suppress
 from itertools import islice
+from operator import length_hint
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.engine import ChangeReader, coalesce_changes, pack_writes
+from velocity._core.engine import (
+    ChangeReader,
+    coalesce_changes,
+    pack_writes,
+    wait_for_watched_write,
+    written_collections,
+)
 from velocity._core.errors import ConflictError, HistoryLostError
 from velocity.py.cluster.state.clocks import clock_of
 from velocity.py.cluster.state.last_write_wins import Merger, Write, WriteRow, write_row
@@ -72,9 +79,15 @@ class Outbox:
 
     def __init__(self, merger: Merger, clock: Callable[[], float] = time.monotonic) -> None:
         self._merger, self._db, self._clock = merger, merger.db, clock
-        mark = self._db.own.get(WATERMARK)
-        self._positions: dict[str, int] = dict(mark["places"]) if mark else {}
+        mark = self._db.own.get(WATERMARK, {})
+        # The positions from which a restart reads: by number, or None if it must scan.
+        self._positions: dict[str, int | None] = dict(mark.get("places", {}))
+        self._rest: int | None = mark.get("rest")  # that of the collections that are not listed
+        self._numbers: dict[str, int] = {}  # of the collections with readers, by name
         self._readers: dict[int, list[ChangeReader]] = {}  # by collection number
+        self._sources: dict[int, str] = {}  # by the engine's number for each reader's collection
+        self._active: dict[int, str] = {}  # their names, by number
+        self._listed = 0  # the sequence up to which writes have made their collections active
         self._unsent: dict[int, list[Unsent]] = {}  # read but not yet sent, in reverse order
         # A sequence from before the creation of every collection that has no readers yet.
         self._start: ChangeReader | None = None  # at the end of the log when `pack` last began
@@ -83,22 +96,26 @@ class Outbox:
 
     def pack(self) -> Payload | None:
         """Return the next payload, or None if there is nothing to send."""
-        numbers = self._follow_all()
-        readers = [reader for both in self._readers.values() for reader in both]
+        self._follow_all()
+        self._activate_written()
+        readers = [reader for number in self._active for reader in self._readers[number]]
         has_writes = self.has_more() or any(reader.read() for reader in readers)
-        self._prune_merged(min((reader.sequence for reader in readers), default=math.inf))
+        self._prune_merged(min([self._listed, *(reader.sequence for reader in readers)]))
         watermark_due = (
             self._merger.watermark_needed and self._clock() > self._last_sent + IDLE_INTERVAL
         )
-        if not has_writes and not watermark_due:
-            return None
+        if not has_writes:
+            self._active.clear()
+            if not watermark_due:
+                return None
         self._merger.watermark_needed = False
-        self._db.own.put(WATERMARK, {"places": self._positions})
+        self._store_positions()
         watermark = self._db.own[WATERMARK]._stamp
+        self._activate_written()  # the payload must have all writes before the watermark
         budget = _Budget()
         groups = [
             [name, number, self._next(name, number, watermark, budget)]
-            for name, number in numbers.items()
+            for number, name in self._active.items()
         ]
         groups = [group for group in groups if group[2]]
         if self._rewrites.has_more():  # checked last: one may have superseded a write just read
@@ -116,63 +133,82 @@ class Outbox:
     def wait(self, seconds: float) -> None:
         """Wait up to `seconds` for a write that `pack` has not seen."""
         if self._start is not None:
-            self._start.wait(self._start.sequence, seconds)
+            wait_for_watched_write(self._db.engine, self._start.sequence, seconds)
 
     def has_more(self) -> bool:
         """Whether some writes did not fit in the last payload."""
-        has_writes = any(self._unsent.get(number) for number in self._readers)
+        has_writes = any(self._unsent.get(number) for number in self._active)
         return has_writes or self._rewrites.has_more()
 
     def mark_sent(self) -> None:
         """Record that the last payload from `pack` has been applied."""
+        assert self._start is not None
         self._rewrites.mark_sent()
-        before, self._positions = self._positions, {}
-        for number, readers in self._readers.items():
-            key = str(number)
-            if not self._unsent.get(number):
-                self._positions[key] = min(reader.sequence for reader in readers)
-            elif key in before:
-                self._positions[key] = before[key]
-        if self._positions.keys() - before.keys():  # a scan after a restart misses expired writes
-            self._db.own.put(WATERMARK, {"places": self._positions})
+        positions: dict[str, int | None] = {}
+        for number in list(self._active):
+            key, readers = str(number), self._readers[number]
+            if self._unsent.get(number) or any(map(length_hint, readers)):
+                positions[key] = self._positions.get(key, self._rest)
+            elif (position := min(reader.sequence for reader in readers)) < self._listed:
+                positions[key] = position
+            else:
+                del self._active[number]
+        would_scan = self._rest is None or None in self._positions.values()
+        self._positions, self._rest = positions, self._start.sequence
+        if would_scan:  # a scan after a restart misses expired writes
+            self._store_positions()
 
-    def _prune_merged(self, passed: float) -> None:
+    def _store_positions(self) -> None:
+        self._db.own.put(WATERMARK, {"places": self._positions, "rest": self._rest})
+
+    def _prune_merged(self, passed: int) -> None:
         merged = self._merger.merged_sequences
         merged -= {sequence for sequence in merged.copy() if sequence <= passed}
 
-    def _follow_all(self) -> dict[str, int]:
-        """Keep feed readers for exactly the current collections. Returns their numbers by name."""
-        now, numbers = ChangeReader(self._db.own), self._db.numbers
-        for number in set(self._readers) - set(numbers.values()):
-            del self._readers[number]
-        for name, number in numbers.items():
-            if number not in self._readers:
-                self._open(name, number)
+    def _activate_written(self) -> None:
+        self._listed, written = written_collections(self._db.engine, self._listed)
+        for name in filter(None, map(self._sources.get, written)):
+            self._active[self._numbers[name]] = name
+
+    def _follow_all(self) -> None:
+        """Keep feed readers for exactly the current collections."""
+        now = ChangeReader(self._db.own)
+        if self._db.numbers != self._numbers:
+            numbers = self._db.numbers.copy()
+            for name, number in self._numbers.items() - numbers.items():
+                self._close(name, number)
+            for name in sorted(numbers.keys() - self._numbers.keys()):
+                self._open(name, numbers[name])
         self._start = now
-        return numbers
 
     def _follow(self, name: str, position: int | None) -> list[ChangeReader]:
         merged = self._merger.merged_sequences
-        clock_records = ChangeReader(
-            self._db.clock_records(name), position, filter=_DELETED_HERE, skipped=merged
-        )
-        return [ChangeReader(self._db.documents(name), position, skipped=merged), clock_records]
+        documents, clock_records = self._db.documents(name), self._db.clock_records(name)
+        deletes = ChangeReader(clock_records, position, filter=_DELETED_HERE, skipped=merged)
+        self._sources[documents._number] = self._sources[clock_records._number] = name
+        return [ChangeReader(documents, position, skipped=merged), deletes]
 
     def _open(self, name: str, number: int) -> None:
-        position = self._positions.get(
-            str(number), None if self._start is None else self._start.sequence
-        )
-        if position is not None:
+        self._numbers[name], self._active[number] = number, name
+        position = self._rest if self._start is None else self._start.sequence
+        if (position := self._positions.get(str(number), position)) is not None:
             with suppress(HistoryLostError):
                 self._readers[number] = self._follow(name, position)
                 return
         self._readers[number] = self._follow(name, None)
+        self._positions[str(number)] = None
         sent = self._merger.watermarks.get(self._merger.name, 0)
         self._unsent[number] = [
             write
             for write in self._merger.writes(name)
             if write.node == self._merger.name and write.clock > sent
         ]
+
+    def _close(self, name: str, number: int) -> None:
+        del self._numbers[name], self._readers[number]
+        self._active.pop(number, None)
+        self._unsent.pop(number, None)
+        self._sources = {source: each for source, each in self._sources.items() if each != name}
 
     def _next(
         self, name: str, number: int, watermark: int, budget: _Budget

@@ -12,9 +12,9 @@ from typing import Any
 from velocity._core.engine import (
     Marker,
     ReplicaQueue,
-    catalog_version,
     queue_call_jobs,
     use_old_queue_rules,
+    written_collections,
 )
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import METHODS
@@ -22,6 +22,7 @@ from velocity.py.api.queue.documents import KEY_INDEX, SETTINGS
 from velocity.py.api.queue.store import VERBS
 from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.raft.members import REPLICA_META
+from velocity.py.cluster.state.catalog_cursor import CatalogCursor, find_collection
 from velocity.py.cluster.state.operations import EFFECTS, LOADED
 from velocity.py.embedded.backend import engine_of
 from velocity.py.embedded.collection import direct
@@ -63,9 +64,12 @@ class Queues:
 
     def __init__(self, db: VelocityDB, marker: Marker, progress: bytes | None) -> None:
         self._db, self._engine, self._marker, self.progress = db, engine_of(db), marker, progress
-        self._catalog_version: int | None = None
-        self._opened: dict[tuple[str, int], ReplicaQueue] = {}
-        self._keyed: list[ReplicaQueue] = []
+        self._catalog = CatalogCursor(self._engine)
+        self._opened: dict[str, ReplicaQueue] = {}  # by name
+        self._keyed: dict[int, ReplicaQueue] = {}  # those with keys, by number
+        # The numbers of the queues that may have jobs to unblock, apart from writes after `_frame`.
+        self._unexamined: set[int] = set()
+        self._frame = 0
         self._used: set[ReplicaQueue] = set()  # since they were last found without large jobs
         self._meta = db[REPLICA_META]
         self._version: int | None = None  # of the latest entry
@@ -75,6 +79,7 @@ class Queues:
         if version != self._version:
             use_old_queue_rules(self._engine, not capabilities.CURRENT_QUEUE_RULES.is_in(version))
             self._version = version
+            self._unexamined.update(self._keyed)
 
     def is_quick(self, entry: bytes, version: int, calls: Iterable[bytes]) -> bool:
         """Whether the calls of an entry, other than its writes by id, take little time.
@@ -83,7 +88,7 @@ class Queues:
         """
         if version != self._version:
             return False
-        if self._catalog_version != catalog_version(self._engine) or _SETTINGS in entry:
+        if not self._catalog.is_current or _SETTINGS in entry:
             return False
         jobs = [*map(queue_call_jobs, calls)]
         return not (jobs and (-1 in jobs or sum(jobs) > QUICK_JOBS or self._has_large_jobs()))
@@ -93,15 +98,22 @@ class Queues:
         return bool(self._used)
 
     def _follow_catalog(self) -> None:
-        if self._catalog_version == catalog_version(self._engine):
+        if self._catalog.is_current:
             return
-        self._opened, self._used = {}, set()
-        self._keyed = [
-            ReplicaQueue(direct(jobs), self._marker)
-            for jobs in map(self._db.collection, self._db.list_collections())
-            if any(index.name == KEY_INDEX["name"] for index in jobs.indexes)
-        ]
-        self._catalog_version = catalog_version(self._engine)
+        with self._catalog.advancing(self._opened) as names:
+            for name in names:  # first, because a renamed queue keeps its number
+                if (queue := self._opened.pop(name, None)) is not None:
+                    self._keyed.pop(queue.jobs._number, None)
+                    self._used.discard(queue)
+            for name in names:
+                if find_collection(self._engine, name) is not None:
+                    self._open_if_keyed(name)
+
+    def _open_if_keyed(self, name: str) -> None:
+        jobs = direct(self._db.collection(name))
+        if any(index.name == KEY_INDEX["name"] for index in jobs.indexes):
+            self._keyed[jobs._number] = self._opened[name] = ReplicaQueue(jobs, self._marker)
+            self._unexamined.add(jobs._number)
 
     def have_keys(self, version: int) -> bool:
         """Whether an entry of this version must end with `unblock`."""
@@ -109,8 +121,13 @@ class Queues:
         return bool(self._keyed) and capabilities.QUEUE_OPERATIONS.is_in(version)
 
     def unblock(self) -> None:
-        """Unblock each job whose turn has come."""
-        for queue in filter(ReplicaQueue.may_unblock, self._keyed):
+        """Unblock each job whose turn has come. All nodes take the queues in order of name."""
+        self._frame, written = written_collections(self._engine, self._frame)
+        numbers = self._unexamined.union(written)
+        keyed = [self._keyed[number] for number in numbers if number in self._keyed]
+        due = sorted(filter(ReplicaQueue.may_unblock, keyed), key=lambda queue: queue.jobs.name)
+        self._unexamined = {queue.jobs._number for queue in due}
+        for queue in due:
             if not self._is_loading(queue.jobs._number):
                 queue.unblock()
 
@@ -123,9 +140,12 @@ class Queues:
         """Return the result of a decoded call, and advance `clock` in the marker's fields."""
         self._follow_catalog()
         name, number = call["collection"]
-        if (queue := self._opened.get((name, number))) is None:
+        queue = self._opened.get(name)
+        if queue is None or queue.jobs._number != number:
             queue = ReplicaQueue(direct(handle_of(self._db, name, number)), self._marker)
-            self._opened[name, number] = queue
+            self._opened[name] = queue
+        if number in self._keyed:
+            self._unexamined.add(number)
         progress, self.progress = self.progress, None
         self._used.add(queue)
         queue.begin(marker, progress)

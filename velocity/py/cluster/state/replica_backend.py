@@ -86,6 +86,9 @@ class ReplicaBackend(EmbeddedBackend):
     ) -> ReplicaReader:
         return ReplicaReader(self._history, collection, since, position, filter, make)
 
+    def write_feed(self) -> History:
+        return self._history
+
 
 def stage(backup: str, directory: str) -> str:
     """Build the replacement of a replica's directory from a replica's backup. Return its path."""

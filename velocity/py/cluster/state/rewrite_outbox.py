@@ -33,7 +33,7 @@ class RewriteOutbox:
         """Return the next rewrites as the groups of a payload."""
         self._packed, self._horizon = [], self._merger.horizon  # before any document is read
         markers = list(self._db.own.scan(prefix=MARKERS, limit=count_max))
-        names = {number: name for name, number in self._db.numbers.items()}
+        names = {number: name for name, number in self._db.numbers.copy().items()}
         groups: dict[int, dict[str, WriteRow]] = {}
         size = 0
         for marker in markers:
