@@ -3,6 +3,8 @@
 A call without a time limit must still end if a server is unresponsive. The driver's heartbeats
 cover the servers that it is connected to. But a router waits for an unresponsive shard for ever, so
 the thread probes the shards of each overdue command, and kills the command if they do not respond.
+Likewise, a write waits for ever on a primary that has the vote of an arbiter, but no majority to
+replicate to. So the thread also kills an overdue write if replication has stopped.
 """
 
 from __future__ import annotations
@@ -11,6 +13,7 @@ import os
 import threading
 import time
 from contextlib import suppress
+from functools import cache
 from typing import Any
 
 import pymongo
@@ -33,6 +36,7 @@ MAJORITY = WriteConcern("majority")
 # Times in seconds.
 HEARTBEAT_MIN, HEARTBEAT_MAX = 0.5, 10.0  # the driver's minimum and its default
 CLOSE_TIMEOUT = 1.0  # for ending the sessions, which the server also does after 30 minutes
+LAG_MAX = 60.0  # of replication that advances; MongoDB throttles writes to keep it below 10
 
 
 class _Pin(threading.local):
@@ -103,29 +107,52 @@ class Driver:
 
     def _supervise(self) -> None:
         while not self._stop.wait(self._timeout / 2):
-            if self.client.topology_description.topology_type_name != "ReplicaSetWithPrimary":
-                self._kill_stalled()
+            self._kill_stalled()
         self.close()
 
     def _kill_stalled(self) -> None:
-        responds: dict[str | None, bool] = {}
+        responds, replicates = cache(self._shards_respond), cache(self._replicates)
         for thread, running in self._commands.running.copy().items():
             if time.monotonic() - running.since < self._timeout / 2:
                 continue
             collection = _collection_of(running)
-            if collection not in responds:
-                responds[collection] = self._shards_respond(collection)
-            if not responds[collection]:
+            needs_majority = collection is not None and "writeConcern" in running.event.command
+            if not responds(collection) or (needs_majority and not replicates(collection)):
                 self._kill(thread, running)
 
     def _shards_respond(self, collection: str | None) -> bool:
         """Both probes read only metadata, on each shard of the collection or of the cluster."""
+        if self.client.topology_description.topology_type_name == "ReplicaSetWithPrimary":
+            return True
+        return self._probe({"count": collection} if collection else {"dbStats": 1}) is not None
+
+    def _replicates(self, collection: str) -> bool:
+        """Whether a collection's shards each have a majority, which a linearizable read awaits.
+
+        A large write can delay that read, but the time that a majority has reached then advances.
+        A router reports only the latest such time of its shards, so the delay also has a limit.
+        """
+
+        def count(level: str) -> Stored | None:
+            return self._probe({"count": collection, "readConcern": {"level": level}})
+
+        def majority_time() -> object:
+            return (count("majority") or {}).get("operationTime")
+
+        deadline, reached = time.monotonic() + LAG_MAX, majority_time()
+        while count("linearizable") is None:
+            before, reached = reached, majority_time()
+            if reached == before or time.monotonic() > deadline:
+                return False
+        return True
+
+    def _probe(self, command: Stored) -> Stored | None:
+        """Return the reply, which is empty after a refusal, or None if a server is unavailable."""
         try:
             with pymongo.timeout(self._timeout):
-                self.database.command({"count": collection} if collection else {"dbStats": 1})
+                return self.database.command(command)
         except PyMongoError as error:
-            return not errors.is_unavailable(error)
-        return True
+            return None if errors.is_unavailable(error) else {}
 
     def _kill(self, thread: int, running: Running) -> None:
         """A user needs no privilege to list and kill their own operations."""

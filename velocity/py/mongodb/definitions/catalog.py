@@ -240,8 +240,7 @@ class Catalog:
         connection, stored_name = self._connection, definition.stored_name
         if not self._is_indexed:
             index = {"name": "name", "key": {"name": 1}, "unique": True, "sparse": True}
-            seconds = max(connection.timeout, ddl.TIMEOUT_MIN)
-            connection.command({"createIndexes": CATALOG, "indexes": [index]}, seconds)
+            ddl.build_indexes(connection, CATALOG, [index])
             self._is_indexed = True
         entry = {"_id": definition.number, "format": FORMAT, "stored_name": stored_name}
         with connection.call(writes=True):

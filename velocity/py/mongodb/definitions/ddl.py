@@ -62,9 +62,8 @@ def create_indexes(
     }
     if not specifications:
         return
-    command = {"createIndexes": stored_name, "indexes": list(specifications.values())}
     try:
-        connection.command(command, math.inf)
+        build_indexes(connection, stored_name, list(specifications.values()), math.inf)
     except RejectedError as error:
         if error.code != CANNOT_CREATE_INDEX or "too many indexes" not in str(error.__cause__):
             raise
@@ -72,6 +71,14 @@ def create_indexes(
             "a collection on MongoDB must have at most 61 indexes, or 62 if it is not sharded. "
             "Drop an index first"
         ) from error
+
+
+def build_indexes(
+    connection: Connection, name: str, specifications: list[Stored], seconds: float | None = None
+) -> None:
+    """Build MongoDB indexes on a majority. By default, a build would wait for every member."""
+    command = {"createIndexes": name, "indexes": specifications, "commitQuorum": "majority"}
+    _run(connection, command, seconds=seconds)
 
 
 def check_alterable(connection: Connection, definition: Definition) -> None:
@@ -87,11 +94,11 @@ def enforce(connection: Connection, definition: Definition) -> None:
         _run(connection, {"collMod": definition.stored_name})
 
 
-def index_names(connection: Connection, stored_name: str) -> set[str]:
-    """Return the names of the MongoDB indexes that serve ours, including those being built."""
+def index_names(connection: Connection, stored_name: str, prefix: str = INDEX_PREFIX) -> set[str]:
+    """Return the names of MongoDB indexes, built or not. By default, of those that serve ours."""
     with connection.call():
         names = [index["name"] for index in connection.collection(stored_name).list_indexes()]
-    return {name for name in names if name.startswith(INDEX_PREFIX)}
+    return {name for name in names if name.startswith(prefix)}
 
 
 def drop_unused_indexes(connection: Connection, definition: Definition, names: set[str]) -> None:
@@ -165,7 +172,7 @@ def _prepare(
     find_zone: Callable[[], Zone | None],
 ) -> None:
     index = {"name": "expiry", "key": {expiry_path: 1}, "expireAfterSeconds": 0, "sparse": True}
-    _run(connection, {"createIndexes": name, "indexes": [index]})
+    build_indexes(connection, name, [index])
     namespace = f"{connection.database.name}.{name}"
     if sharded:
         _run(connection, {"shardCollection": namespace, "key": {"_id": "hashed"}}, admin=True)
@@ -191,14 +198,18 @@ def _place(connection: Connection, namespace: str, zone: Zone) -> None:
 
 
 def _run(
-    connection: Connection, command: dict[str, Any], tolerated: int = 0, admin: bool = False
+    connection: Connection,
+    command: dict[str, Any],
+    tolerated: int = 0,
+    admin: bool = False,
+    seconds: float | None = None,
 ) -> bool:
     """Run a command. Return False if it fails with the tolerated error code."""
-    seconds = max(connection.timeout, TIMEOUT_MIN)
-    deadline = time.monotonic() + seconds
+    patience = max(connection.timeout, TIMEOUT_MIN)
+    deadline = time.monotonic() + patience
     while True:
         try:
-            connection.command(command, seconds, admin)
+            connection.command(command, seconds or patience, admin)
             return True
         except RejectedError as error:
             if error.code == tolerated:

@@ -21,6 +21,7 @@ from velocity.py.api.queue.arguments import SECOND
 from velocity.py.api.queue.documents import KEY_INDEX, SLOT_INDEX
 from velocity.py.embedded.metadata import QUEUE_RULES
 from velocity.py.mongodb.client.errors import BAD_VALUE, VALIDATION_FAILED, RejectedError
+from velocity.py.mongodb.definitions import ddl
 from velocity.py.mongodb.definitions.indexes import stored_index
 from velocity.py.mongodb.layout import Stored, decode_record, unexpired
 from velocity.py.mongodb.querying import QueryingCollection
@@ -78,8 +79,7 @@ class JobTable:
         connection, definition = self.source.connection, self.source.definition
         indexes = [{"name": name, **index} for name, index in INDEXES.items()]
         with self.source.catalog.using(definition):
-            command = {"createIndexes": definition.stored_name, "indexes": indexes}
-            connection.command(command, math.inf)
+            ddl.build_indexes(connection, definition.stored_name, indexes, math.inf)
 
     def hint(self, name: str) -> str:
         """Return MongoDB's name for an index of the queue."""

@@ -88,8 +88,7 @@ class KeyLocks:
         # The server refuses to build an index if, for example, its disk is nearly full.
         with suppress(PermissionDeniedError, RejectedError), preparing():
             if not known:
-                index = {"createIndexes": CATALOG, "indexes": [_INDEX], "commitQuorum": "majority"}
-                self._source.connection.command(index, ddl.TIMEOUT_MIN)
+                ddl.build_indexes(self._source.connection, CATALOG, [_INDEX])
             for shape in self._shapes:
                 if shape not in known:
                     self._register(shape)
