@@ -95,11 +95,13 @@ test-all: build $(VENV)/.test
 
 # The MongoDB backend's own tests, then the conformance and ColonyOS tests, on a real sharded cluster.
 # SAMPLE=--part=K/N selects a part of the latter.
-SHARDED := PYTHONPATH=tests tools/with-mongodb.sh $(PY) -m support.mongodb $(PYTEST)
+MONGODB := PYTHONPATH=tests tools/with-mongodb.sh $(PY) -m support.mongodb
+SHARDED := $(MONGODB) $(PYTEST)
 test-sharded: build $(VENV)/.test $(VENV)/.mongodb
 	$(SHARDED) tests/mongodb $(ARGS)
 	$(SHARDED) tests/conformance tests/colonyos --backend=mongodb $(SAMPLE) $(ARGS)
 	$(SHARDED) tests/conformance/writes --backend=mongodb-unsharded $(SAMPLE) $(ARGS)
+	$(MONGODB) --logins $(PYTEST) tests/conformance tests/colonyos --backend=mongodb-read-write $(SAMPLE) $(ARGS)
 
 # A live move of DOCUMENTS documents in 512 MB, with a failover and a kill. It starts its own cluster.
 DOCUMENTS ?= 5000000

@@ -93,6 +93,8 @@ stage_mongodb() {
     prepare
     run "${sharded[@]}" "${pytest[@]}" "${mongodb_tests[@]}" --ignore=$dumps "$(sample 4)"
     run "${sharded[@]}" "${pytest[@]}" $dumps
+    run "${sharded[@]}" --logins "${pytest[@]}" tests/conformance tests/colonyos --backend=mongodb-read-write \
+        "$(sample 64)"
 }
 
 stage_mongodb_shared() {

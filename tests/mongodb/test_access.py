@@ -18,7 +18,6 @@ from support.mongodb import TIMEOUT, everything_in
 from support.mongodb_placement import shards_of
 from support.waiting import DEADLINE
 from velocity import BatchOperation, ConfigError, PermissionDeniedError, UnavailableError
-from velocity.py.mongodb.definitions import placement
 
 SECRET = "zq9x"
 PASSWORD = f"{SECRET} @:/?%+é"
@@ -229,7 +228,6 @@ def granted_on_advice(servers, database, tmp_path):
 ROLES = {
     "find": ("find", "read"),
     "put": ("update, insert, remove", "readWrite"),
-    "create_index": ("collMod", "dbAdmin"),
 }
 
 
@@ -245,8 +243,7 @@ def shards_used(servers, names):
 
 
 @pytest.mark.slow
-def test_errors_name_the_least_roles_on_a_sharded_cluster(tmp_path, monkeypatch):
-    monkeypatch.setattr(placement, "CREATION_MAX", 0.0)  # a denied creation stays unfinished
+def test_errors_name_the_least_roles_on_a_sharded_cluster(tmp_path):
     with SecureServers(tmp_path) as servers:
         servers.sharded_cluster()
         granted = granted_on_advice(servers, "roles", tmp_path)

@@ -155,7 +155,9 @@ BACKENDS = {
     )
 }
 EMBEDDED = BACKENDS["embedded"]
-MONGODB = ("mongodb", "mongodb-unsharded")  # the second keeps each collection on one shard
+# The second keeps each collection on one shard. The third has only the role readWrite, and
+# requires `python -m support.mongodb --logins`.
+MONGODB = ("mongodb", "mongodb-unsharded", "mongodb-read-write")
 MONGODB_TRAITS = {"direct_writes", "live_scans", "no_outbox", "queue_rules"}
 NAMES = (*BACKENDS, "sqlite", *MONGODB)
 
@@ -191,7 +193,9 @@ def mongodb_backend(name: str) -> Backend:
             f"--backend {name} requires a MongoDB cluster. Run make test-sharded, or set "
             f"{mongodb.ADDRESS_VARIABLE} to the host:port of a mongos"
         )
-    template = f"mongodb://{mongodb.shared_address()}/{{name}}"
+    template = as_root = f"mongodb://{mongodb.shared_address()}/{{name}}"
+    if name == "mongodb-read-write":
+        template, as_root = mongodb.as_user(template, "app"), mongodb.as_user(template, "root")
 
     @contextlib.contextmanager
     def deploy(settings):
@@ -202,9 +206,8 @@ def mongodb_backend(name: str) -> Backend:
                 db._backend.add_entry = partial(db._backend.definitions.create, sharded=False)
                 return db
 
-            yield (
-                endpoint if name == "mongodb" else Endpoint(open_unsharded, _opens(open_unsharded))
-            )
+            is_unsharded = name == "mongodb-unsharded"
+            yield Endpoint(open_unsharded, _opens(open_unsharded)) if is_unsharded else endpoint
 
     observed = url_backend(template)
     return replace(
@@ -212,7 +215,7 @@ def mongodb_backend(name: str) -> Backend:
         name=name,
         deploy=deploy,
         lacks=observed.lacks - MONGODB_TRAITS | {"full_size"},
-        discard=lambda path: mongodb.drop_database(url_for(template, path)),
+        discard=lambda path: mongodb.drop_database(url_for(as_root, path)),
     )
 
 

@@ -8,7 +8,13 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, cast
 
 from velocity._core.document import Document
-from velocity._core.errors import ConfigError, HistoryLostError, NotFoundError, SchemaError
+from velocity._core.errors import (
+    ConfigError,
+    HistoryLostError,
+    NotFoundError,
+    PermissionDeniedError,
+    SchemaError,
+)
 from velocity._core.loggers import logger
 from velocity._core.suggestions import similar
 from velocity.py.api.backend import Backend
@@ -27,6 +33,7 @@ from velocity.py.copying.endpoints import (
 )
 from velocity.py.copying.marker import Marker
 from velocity.py.copying.options import Options
+from velocity.py.copying.placement import is_spread
 from velocity.py.records.copying import MARKER
 from velocity.py.records.enums import Consistency
 from velocity.py.storage.backend import StorageBackend
@@ -117,6 +124,8 @@ def check_definition(target: VelocityDB, name: str, definition: Definition) -> N
                 f"collection {name!r} must have at most {limit} indexes in MongoDB, got "
                 f"{definition.index_count}. Drop indexes in the source, {_EXCLUDE}"
             )
+        if definition.sharded and not is_reusable(target, name, definition):
+            _check_shardable(cast("MongoBackend", target._backend), name)
     if definition.has_unique and not keeps_modified(target, definition):
         raise ConfigError(
             f"collection {name!r} has a unique index, which an eventual collection of a cluster "
@@ -129,6 +138,29 @@ def check_definition(target: VelocityDB, name: str, definition: Definition) -> N
             f"collection {name!r} has a unique index, and the target does not support unique "
             f"indexes. Drop the index in the source, {_EXCLUDE}"
         )
+
+
+def is_reusable(target: VelocityDB, name: str, definition: Definition) -> bool:
+    """Whether the target has the collection, with the level, sharding and types of a definition."""
+    if name not in target:
+        return False
+    existing = target._handle(name)
+    return (
+        existing.consistency == definition.level
+        and existing.native_types == definition.native_types
+        and (definition.sharded or not is_spread(existing))
+    )
+
+
+def _check_shardable(backend: MongoBackend, name: str) -> None:
+    from velocity.py.mongodb.definitions import ddl  # imports pymongo
+
+    try:
+        ddl.check_shardable(backend.connection)
+    except PermissionDeniedError as error:
+        raise PermissionDeniedError(
+            f"{error}, or list {name!r} and the other collections in `unsharded`"
+        ) from None
 
 
 def check_filled(sources: Mapping[str, Collection]) -> None:

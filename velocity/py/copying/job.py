@@ -164,14 +164,9 @@ class Job:
 
     def _created(self, name: str, desired: Definition) -> Collection:
         """Return the target's collection. Replace one with another level, sharding or types."""
+        if checks.is_reusable(self.target, name, desired):
+            return self.target._handle(name)
         if name in self.target:
-            existing = self.target._handle(name)
-            same = (existing.consistency, existing.native_types) == (
-                desired.level,
-                desired.native_types,
-            )
-            if same and (desired.sharded or not is_spread(existing)):
-                return existing
             self.target.drop_collection(name)
         self.target.create_collection(
             name,

@@ -15,6 +15,7 @@ from velocity.py.api.attempts import Attempts
 from velocity.py.api.collection import Collection
 from velocity.py.mongodb.client import transactions
 from velocity.py.mongodb.client.errors import DUPLICATE_KEY, VALIDATION_FAILED, RejectedError
+from velocity.py.mongodb.definitions.indexes import INDEXES_MAX
 from velocity.py.mongodb.layout import encode_record
 from velocity.py.mongodb.reads.source import Source
 from velocity.py.storage import loading
@@ -27,7 +28,6 @@ if TYPE_CHECKING:
 TRANSACTION_MAX = 1000  # documents
 STORED_MAX = 16 << 20  # bytes of BSON
 SAFE_SIZE = 256 << 10  # bytes in our encoding, which can be many times as compact
-INDEXES_MAX = 64  # of a MongoDB collection
 
 
 def indexes_max(backend: MongoBackend, sharded: bool) -> int:

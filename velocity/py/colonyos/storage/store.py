@@ -11,6 +11,7 @@ import threading
 from collections.abc import Callable, Iterable, Mapping, Sized
 from contextlib import suppress
 from datetime import datetime, timedelta
+from functools import partial
 from time import time_ns
 from types import TracebackType
 from typing import Any, TypeVar
@@ -24,6 +25,7 @@ from velocity._core.errors import (
     ConsistencyError,
     DatabaseClosedError,
     DuplicateKeyError,
+    PermissionDeniedError,
     QueryError,
     SchemaError,
     UniqueError,
@@ -173,14 +175,7 @@ class Store:
             found = self._db[name].consistency
             level = found if found == SITE_LEVELS[name] else level  # as a server created it
         try:
-            collection = self._db.create_collection(
-                name,
-                layout.schema(name),
-                consistency=self._levels.get(name, level),
-                if_not_exists=True,
-                shard=layout.shard,
-                native_types=False,
-            )
+            collection = self._create_collection(name, layout, self._levels.get(name, level))
         except (ConsistencyError, SchemaError) as error:
             if name in self._db and self._db[name].schema is None:
                 error.amend(
@@ -190,6 +185,25 @@ class Store:
                 )
             raise
         add_indexes(collection, layout.indexes)
+
+    def _create_collection(self, name: str, layout: Layout, level: Any) -> Collection:
+        """A collection stays on one shard if the user may not spread it."""
+        create = partial(
+            self._db.create_collection,
+            name,
+            layout.schema(name),
+            consistency=level,
+            if_not_exists=True,
+            native_types=False,
+        )
+        try:
+            return create(shard=layout.shard)
+        except PermissionDeniedError as error:
+            if not layout.shard:
+                raise
+            collection = create(shard=False)
+            child_logger("colonyos").warning("collection %r is not sharded: %s", name, error)
+            return collection
 
     def _atomically(self, step: Callable[[Step], T]) -> T:
         """Run a step as a transaction, retrying on a conflict.

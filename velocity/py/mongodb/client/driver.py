@@ -3,8 +3,8 @@
 A call without a time limit must still end if a server is unresponsive. The driver's heartbeats
 cover the servers that it is connected to. But a router waits for an unresponsive shard for ever, so
 the thread probes the shards of each overdue command, and kills the command if they do not respond.
-Likewise, a write waits for ever on a primary that has the vote of an arbiter, but no majority to
-replicate to. So the thread also kills an overdue write if replication has stopped.
+Likewise, a primary that has the vote of an arbiter waits for ever for a majority to replicate to.
+So the thread also kills an overdue command that needs one, if replication has stopped.
 """
 
 from __future__ import annotations
@@ -116,7 +116,7 @@ class Driver:
             if time.monotonic() - running.since < self._timeout / 2:
                 continue
             collection = _collection_of(running)
-            needs_majority = collection is not None and "writeConcern" in running.event.command
+            needs_majority = collection is not None and _needs_majority(running)
             if not responds(collection) or (needs_majority and not replicates(collection)):
                 self._kill(thread, running)
 
@@ -172,6 +172,14 @@ class Driver:
                         self.client.admin.command("killOp", op=operation["opid"])
         finally:
             self._pin.address = None
+
+
+def _needs_majority(running: Running) -> bool:
+    """Whether a command writes, or reads a state that a majority may not have yet."""
+    command = running.event.command
+    concern = command.get("readConcern", {})
+    is_recent = concern.get("level") in ("snapshot", "linearizable")
+    return is_recent or "afterClusterTime" in concern or "writeConcern" in command
 
 
 def _collection_of(running: Running) -> str | None:

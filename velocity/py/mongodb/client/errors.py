@@ -17,7 +17,7 @@ from velocity._core.errors import (
     UnavailableError,
     VelocityError,
 )
-from velocity.py.mongodb.client.redaction import WRITE_COUNTS
+from velocity.py.mongodb.client.redaction import FENCED, WRITE_COUNTS
 
 TEXT_MAX = 300  # characters of the server's or the driver's message
 LOCKED = (
@@ -49,6 +49,7 @@ DUPLICATE_KEY = 11000
 INTERRUPTED = 11601
 AMBIGUOUS_POSITION = 16746  # in the path of an index or a sort
 _NO_PLAN = 291
+_NO_LOCATION = 16755  # in the field of a geospatial index
 _ATLAS = 8000  # any error of the proxy before a Free or Flex cluster
 _DIFFERENT_CASE = 13297
 _UNSTORABLE = {15, 171}  # too deep, parallel arrays
@@ -158,8 +159,14 @@ def translated(
 
 
 def code_of(error: errors.PyMongoError) -> int | None:
-    """Return the error's code, or the one that a server would send in place of Atlas's proxy."""
-    code: int | None = _details(error).get("code")
+    """Return the error's code, or the one that a server would send in place of Atlas's proxy.
+
+    A rejection by a fence index has the code of one by the validator, which it stands in for.
+    """
+    details = _details(error)
+    code: int | None = details.get("code")
+    if code == _NO_LOCATION and FENCED.search(details.get("errmsg", "")):
+        return VALIDATION_FAILED
     if code != _ATLAS:
         return code
     text = summary(error)

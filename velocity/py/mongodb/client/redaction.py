@@ -18,6 +18,8 @@ _KEPT = "code", "codeName", "errorLabels", "index", *WRITE_COUNTS
 _NESTED = "writeErrors", "writeConcernErrors"
 # They distinguish the causes that share a code.
 _PHRASES = re.compile("parallel arrays|too many indexes|notablescan|Regular expression")
+# The end of a rejection by a fence index (definitions/fences.py), which follows the document.
+FENCED = re.compile(r"geo element must be an array or object: g: \d+$")
 # From the first object on, except for a read preference or a transaction number.
 _QUOTATION = re.compile(r'\{(?! ?(mode: "\w+"|txnNumber: \d+) ?\}).*', re.DOTALL)
 _OMITTED = "its message is omitted, because it may quote documents. See the server's log"
@@ -68,7 +70,7 @@ def _redacted(reply: Mapping[str, Any], readable: Container[object]) -> dict[str
     if text := reply.get("errmsg"):
         if reply.get("code") in readable:
             kept["errmsg"] = _QUOTATION.sub("...", text)
-        elif phrase := _PHRASES.search(text):
+        elif phrase := FENCED.search(text) or _PHRASES.search(text):
             kept["errmsg"] = phrase[0]
         else:
             kept["errmsg"] = "; ".join(filter(None, (reply.get("codeName"), _OMITTED)))

@@ -14,10 +14,12 @@ from dataclasses import replace
 from pymongo.client_session import ClientSession
 
 from velocity._core.errors import (
+    ConfigError,
     DatabaseClosedError,
     NotFoundError,
     PermissionDeniedError,
     UnavailableError,
+    VelocityError,
     collection_dropped_error,
 )
 from velocity._core.limits import check, remaining
@@ -45,6 +47,7 @@ from velocity.py.mongodb.definitions.entries import (
     state_fields,
     unchanged,
 )
+from velocity.py.mongodb.definitions.fences import Fences
 from velocity.py.mongodb.definitions.heartbeats import heartbeat
 from velocity.py.mongodb.definitions.leases import EntryStore, NameStore
 from velocity.py.mongodb.layout import Stored
@@ -70,7 +73,8 @@ class Catalog:
         self._cache: dict[int, Definition] = {}
         self._read_at: dict[int, float] = {}  # when the catalog last had its entry
         self._migrations: dict[int, Observer] = {}  # of the leases that have blocked writes
-        self._is_indexed = self._may_alter = False
+        self._is_indexed = False
+        self._fences = Fences(connection)
 
     @property
     def _entries(self) -> StoredCollection:
@@ -245,10 +249,15 @@ class Catalog:
         entry = {"_id": definition.number, "format": FORMAT, "stored_name": stored_name}
         with connection.call(writes=True):
             self._entries.insert_one(entry | state_fields("creating"))
-        ddl.create_documents(connection, self._entries, definition)
-        ddl.create_indexes(connection, stored_name, definition.indexes)
-        if definition.key_tokens:
-            ddl.create_keys(connection, definition)
+        try:
+            ddl.create_documents(connection, self._entries, definition)
+            ddl.create_indexes(connection, stored_name, definition.indexes)
+            if definition.key_tokens:
+                ddl.create_keys(connection, definition)
+        except (ConfigError, PermissionDeniedError):
+            with suppress(VelocityError):  # left to `sweep`
+                self._remove(definition.number, stored_name)
+            raise
 
     def _bury(self, number: int, stored_name: str) -> None:
         ddl.replace_with_tombstone(self._connection, stored_name, CATALOG)
@@ -279,7 +288,7 @@ class Catalog:
             return False
         with preparing(), self.using(old):
             self.settle(old)
-            self._check_alterable(old)
+            self._fences.check_possible(new)
             is_in_use = sealing.seal(self._connection, new)  # most of the work, while it can stop
             if new.key_tokens and not old.key_tokens:
                 ddl.create_keys(self._connection, new)
@@ -292,12 +301,6 @@ class Catalog:
             if obsolete := sorted(set(old.key_tokens.values()) - set(new.key_tokens.values())):
                 ddl.delete_keys(self._connection, old.stored_name, obsolete)
         return True
-
-    def _check_alterable(self, definition: Definition) -> None:
-        """Raise PermissionDeniedError before a change does any work."""
-        if not self._may_alter:
-            ddl.check_alterable(self._connection, definition)
-            self._may_alter = True
 
     def settle(self, definition: Definition) -> None:
         """Wait until the server enforces a definition, or make it do so if its author is gone."""
@@ -313,7 +316,7 @@ class Catalog:
         if not definition.applying or abs(time.time() - definition.applying) <= PATIENCE:
             return False
         with self.using(definition):
-            self._check_alterable(definition)
+            self._fences.check_possible(definition)
         self._apply(definition)
         return True
 
@@ -350,7 +353,7 @@ class Catalog:
                 return
 
     def _enforce(self, definition: Definition, is_in_use: bool) -> bool:
-        """Install a validator that all documents satisfy. Return False if it is outdated.
+        """Install a fence that all documents satisfy. Return False if it is outdated.
 
         MongoDB has no conditional `collMod`, so a delayed one can undo a later one. The generation
         is therefore checked both before and after it.
@@ -361,7 +364,7 @@ class Catalog:
                 sealing.seal_until_quiet(connection, definition, is_in_use)
             if self._is_outdated(definition):
                 return False
-            ddl.enforce(connection, definition)
+            self._fences.install(definition)
             if self._is_outdated(definition):
                 return False
             sealing.seal_all(connection, definition)  # writes that just preceded the validator

@@ -42,13 +42,21 @@ def create_documents(
     options = {"changeStreamPreAndPostImages": {"enabled": True}, **_validator(definition)}
     _run(connection, {"create": definition.stored_name, **options})
     zone = partial(placement.choose, connection, entries, definition)
-    _prepare(connection, definition.stored_name, "_v.x", definition.sharded, zone)
+    _distribute(connection, definition.stored_name, definition.sharded, zone)
+    create_expiry_index(connection, definition.stored_name)
 
 
 def create_keys(connection: Connection, definition: Definition) -> None:
     """Create the collection for the keys of unique indexes, unless it exists."""
     zone = partial(placement.zone_of, connection, definition.stored_name)
-    _prepare(connection, keys_name(definition.stored_name), "x", definition.sharded, zone)
+    name = keys_name(definition.stored_name)
+    _distribute(connection, name, definition.sharded, zone)  # first, because it may be denied
+    create_expiry_index(connection, name, "x")
+
+
+def create_expiry_index(connection: Connection, name: str, path: str = "_v.x") -> None:
+    index = {"name": "expiry", "key": {path: 1}, "expireAfterSeconds": 0, "sparse": True}
+    build_indexes(connection, name, [index])
 
 
 def create_indexes(
@@ -84,6 +92,12 @@ def build_indexes(
 def check_alterable(connection: Connection, definition: Definition) -> None:
     """Raise PermissionDeniedError if `enforce` would."""
     _run(connection, {"collMod": definition.stored_name})
+
+
+def check_shardable(connection: Connection) -> None:
+    """Raise PermissionDeniedError if the user may not shard. The command enables nothing new."""
+    if connection.is_sharded:
+        _run(connection, {"enableSharding": connection.database.name}, admin=True)
 
 
 def enforce(connection: Connection, definition: Definition) -> None:
@@ -164,15 +178,9 @@ def _validator(definition: Definition) -> Stored:
     return {"validator": {"_v.g": {"$gte": definition.required_generation}}}
 
 
-def _prepare(
-    connection: Connection,
-    name: str,
-    expiry_path: str,
-    sharded: bool,
-    find_zone: Callable[[], Zone | None],
+def _distribute(
+    connection: Connection, name: str, sharded: bool, find_zone: Callable[[], Zone | None]
 ) -> None:
-    index = {"name": "expiry", "key": {expiry_path: 1}, "expireAfterSeconds": 0, "sparse": True}
-    build_indexes(connection, name, [index])
     namespace = f"{connection.database.name}.{name}"
     if sharded:
         _run(connection, {"shardCollection": namespace, "key": {"_id": "hashed"}}, admin=True)

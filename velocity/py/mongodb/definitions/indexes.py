@@ -16,6 +16,7 @@ from velocity.py.mongodb.layout import Stored, encode_path
 from velocity.py.records.index_info import IndexDefinition
 
 INDEX_PREFIX = "velocity_"
+INDEXES_MAX = 64  # of a MongoDB collection
 KEYS_MAX = 32  # fields of a MongoDB index
 
 
