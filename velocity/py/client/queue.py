@@ -15,8 +15,9 @@ from velocity.py.api.queue.store import NO_KEYWORDS, VERBS, JobStore, call_field
 from velocity.py.api.queue.transitions import NO_RULES, transition
 from velocity.py.client.connection import SILENCE
 from velocity.py.client.fast_path import result_of
+from velocity.py.client.older_servers import Call, OlderServerError, adapted, fallbacks_of
 from velocity.py.client.pool import Pool, silence_for
-from velocity.py.wire.features import QUEUE_DELAYS, QUEUE_EVENTS, Features
+from velocity.py.wire.features import QUEUE_EVENTS, Features
 from velocity.py.wire.frames import CALL, MESSAGE_MAX
 from velocity.py.wire.values import call_encoder, encode_value
 
@@ -26,10 +27,6 @@ if TYPE_CHECKING:
 
 SLICE_SHARE = 0.8  # of the time after which the client would probe a silent server
 _TIMES = "due", "position", "sequence"
-
-
-class _OlderServerError(Exception):
-    """The server has an earlier release. Nothing was sent."""
 
 
 class RemoteJobStore(JobStore):
@@ -58,20 +55,14 @@ class RemoteJobStore(JobStore):
         finally:
             self._backend.writes.count += 1
 
-    def _write_with(
-        self,
-        feature: str,
-        pool: Pool,
-        verb: str,
-        args: tuple[Any, ...],
-        is_idempotent: bool = False,
+    def _write_if_supported(
+        self, pool: Pool, verb: str, args: tuple[Any, ...], is_idempotent: bool = False
     ) -> Any:
-        """Raises _OlderServerError if the server lacks the feature."""
+        """Raises OlderServerError if the server lacks a feature that the call needs."""
+        call = Call(VERBS[verb], None, args, NO_KEYWORDS)
 
         def payload(features: Features) -> bytes:
-            if feature not in features:
-                raise _OlderServerError
-            return self._encode[verb](args, NO_KEYWORDS)
+            return self._encode[verb](adapted(call, fallbacks_of(call), features).args, NO_KEYWORDS)
 
         try:
             return result_of(pool.exchange(CALL, payload, is_idempotent))
@@ -80,9 +71,9 @@ class RemoteJobStore(JobStore):
 
     def enable(self, feature: str, keys: bool) -> None:
         try:
-            self._write_with(QUEUE_EVENTS, self._pool, "enable", (feature, keys), True)
+            self._write_if_supported(self._pool, "enable", (feature, keys), True)
             return
-        except _OlderServerError:
+        except OlderServerError:
             pass
         super().enable(feature, keys)
 
@@ -91,9 +82,9 @@ class RemoteJobStore(JobStore):
 
     def take(self, request: ClaimRequest) -> Taken | None:
         try:
-            result = self._write_with(QUEUE_EVENTS, self._pool, "take", (*request,))
+            result = self._write_if_supported(self._pool, "take", (*request,))
             return Taken.from_wire(result, request)
-        except _OlderServerError:
+        except OlderServerError:
             pass
         return super().take(request)
 
@@ -105,13 +96,12 @@ class RemoteJobStore(JobStore):
     ) -> list[bool]:
         pool = self._renewals if is_renewer else self._pool
         args = event, jobs, duration, backoff
-        feature = QUEUE_DELAYS if needs_current_rules(event, duration, backoff) else QUEUE_EVENTS
         try:
-            applied: list[bool] = self._write_with(feature, pool, "apply", args, event == RENEW)
+            applied: list[bool] = self._write_if_supported(pool, "apply", args, event == RENEW)
             return applied
-        except _OlderServerError:
+        except OlderServerError:
             pass
-        if feature == QUEUE_DELAYS or event >= events.UNCLAIM:
+        if needs_current_rules(event, duration, backoff) or event >= events.UNCLAIM:
             return super().apply(*args)  # with conditional writes
         return [self._apply_as_change(*each) for each in events_of(*args)]
 

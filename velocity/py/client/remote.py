@@ -7,7 +7,6 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import replace
-from functools import partial
 from typing import IO, TYPE_CHECKING, Any
 
 from velocity._core.document import Document
@@ -18,23 +17,22 @@ from velocity._core.errors import (
     QueryError,
     QueryTimeoutError,
     UnavailableError,
-    revisions_unsupported,
 )
 from velocity._core.foreign import Default
 from velocity._core.limits import remaining, timeout_error
 from velocity._core.usage import advisory, warn_of_local_default
-from velocity.py.api.backend import Admin, Backend, Capabilities, Op, no_queue_rules
+from velocity.py.api.backend import Admin, Backend, Capabilities, Op
 from velocity.py.api.batched_writes import has_progress
 from velocity.py.api.cluster import Cluster
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import METHODS, Method, operation_of
 from velocity.py.api.registry import ConnectOptions
-from velocity.py.api.revisions import expects_revision
 from velocity.py.api.watch import Watch
 from velocity.py.backup.create import BackupReport, Summary, make_backup
 from velocity.py.client.conversation import RemoteConversation
 from velocity.py.client.fast_path import FastPathCalls, result_of
 from velocity.py.client.multiplexer import Multiplexer
+from velocity.py.client.older_servers import Call, OlderServerError, adapted, fallbacks_of, no_load
 from velocity.py.client.pool import DedicatedConnection, Pool
 from velocity.py.client.snapshot import ImplicitRemoteSnapshot, RemoteSnapshot
 from velocity.py.client.watch import RemoteWatch
@@ -48,23 +46,9 @@ from velocity.py.rpc.mixed_calls import MIXED, converted, is_mixed, needs_conver
 from velocity.py.rpc.non_native_operations import non_native_field
 from velocity.py.rpc.requests import with_lists
 from velocity.py.rpc.snapshot_backend import token_of, warn_of_live_read
-from velocity.py.rpc.snapshots import lost_snapshot
 from velocity.py.wire.addresses import Address, address_of
 from velocity.py.wire.arguments import shielded_call
 from velocity.py.wire.features import (
-    BACKFILL,
-    BATCHES,
-    FIRST_MATCH,
-    LIMITS,
-    PAGE_LEVELS,
-    PLACEMENT,
-    QUEUE_RULES,
-    REVALIDATION,
-    REVISIONS,
-    SNAPSHOTS,
-    SUMMARIES,
-    TYPES,
-    UNMET,
     Features,
 )
 from velocity.py.wire.frames import CALL, MESSAGE_MAX
@@ -97,9 +81,7 @@ class RemoteBackend(RpcBackend):
 
     @property
     def config(self) -> Config:
-        def payload(features: Features) -> bytes:
-            return self.message(METHODS["config"], None, [True] if LIMITS in features else [], {})
-
+        payload = self._payload(Call(METHODS["config"], None, [True], {}))
         settings = known_fields(Config, result_of(self.pool.exchange(CALL, payload, True)))
         if "cluster" in settings:
             settings["cluster"] = known_fields(ClusterConfig, settings["cluster"])
@@ -122,45 +104,16 @@ class RemoteBackend(RpcBackend):
         session: DedicatedConnection | None = None,
     ) -> Any:
         """`session` holds the connection of a watch, backup, cursor or snapshot."""
-        payload: bytes | Callable[[Features], bytes]
         if method.name in MIXED and is_mixed(method, args, kwargs):
             if needs_conversion(self, method, args, kwargs):
                 args, kwargs = converted(self, method, collection, args, kwargs)
         has_deadline = method.bounded and remaining() is not None
         if has_deadline or method.name == "transact":  # the arguments are read more than once
             args, kwargs = with_lists(args, kwargs)
-        if has_deadline:  # encoded for each attempt
-            payload = partial(
-                _with_timeout, partial(self.message, method, collection, args), kwargs
-            )
-        elif kwargs and method.name in _OPTIONS:
-            encode = partial(self.message, method, collection, args)
-            payload = partial(_with_options, _OPTIONS[method.name], encode, kwargs)
-        elif method.name == "commit":
-            payload = _with_operations(args[0], partial(self._commit_message, args))
-        else:
-            payload = self.message(method, collection, args, kwargs)
-        if expects_revision(method.name, args, kwargs):
-            payload = partial(_with_feature, REVISIONS, revisions_unsupported, payload)
-        elif method.name == "revalidate":
-            payload = partial(_with_feature, REVALIDATION, _NoRevalidationError, payload)
-            payload = _with_operations(args[0], payload)
-        elif method.name == "backfill":
-            payload = partial(_with_feature, BACKFILL, _NoBackfillError, payload)
-        elif method.name == "first_match":
-            payload = partial(_with_feature, FIRST_MATCH, _NoFirstMatchError, payload)
-        elif method.writes_documents and "batch_size" in kwargs:
-            payload = partial(_with_feature, BATCHES, _NoBatchesError, payload)
-        elif "native_types" in kwargs or method.name == "migrate_types":
-            payload = partial(_with_feature, TYPES, _no_native_types, payload)
-        elif "shard" in kwargs or method.name == "shard":
-            payload = partial(_with_feature, PLACEMENT, _NoPlacementError, payload)
-        elif method.name == "snapshot":
-            payload = partial(_with_feature, SNAPSHOTS, _no_snapshots, payload)
+        is_commit = method.name == "commit"
+        payload = self._payload(Call(method, collection, args, kwargs, has_deadline, is_commit))
         operation = operation_of(method, args)
-        pinned = operation.pinned
-        if token_of(collection):  # an earlier release would ignore it, and read live data
-            payload, pinned = partial(_with_feature, SNAPSHOTS, lost_snapshot, payload), True
+        pinned = operation.pinned or bool(token_of(collection))
         reads = operation.only_reads([*args, *kwargs.values()])
         try:
             reply = self.pool.exchange(CALL, payload, reads, session, pinned)
@@ -170,19 +123,31 @@ class RemoteBackend(RpcBackend):
             result = result_of(reply)
         except QueryTimeoutError as error:  # the server knows only the time that was left
             raise (timeout_error() if has_deadline and not has_progress(error) else error) from None
-        if method.name == "commit" and isinstance(result, dict):
+        if is_commit and isinstance(result, dict):
             _, (name, _), id, *_ = args[0][result["failed"]]
             raise_unmet(name, id, result["unmet"])
         if operation.name == "leader" and result is None and len(self.pool.addresses) > 1:
             self.pool.leave(self.pool.addresses[0].text)  # the node may be partitioned
         return result
 
-    def _commit_message(self, args: Sequence[Any], features: Features) -> bytes:
-        """With `unmet`, the server's core can report a conflict without Python."""
-        if LIMITS not in features:  # 0.1.0 skips no operation, so a missing document is a conflict
-            required = [[kind.removesuffix("_if_present"), *rest] for kind, *rest in args[0]]
-            args = [required, *args[1:]]
-        return self.message(METHODS["commit"], None, args, {}, unmet=UNMET in features)
+    def _payload(self, call: Call) -> bytes | Callable[[Features], bytes]:
+        """Return a call's message, or a function that makes it for the features of a server."""
+        fallbacks = fallbacks_of(call)
+        if not fallbacks:
+            return self._encoded(call)
+        # The arguments of other calls may be iterators, which can be read only once.
+        varies = call.has_deadline or any(row.rewrite for row in fallbacks)
+        constant = None if varies else self._encoded(call)
+
+        def payload(features: Features) -> bytes:
+            supported = adapted(call, fallbacks, features)
+            return constant or self._encoded(supported)
+
+        return payload
+
+    def _encoded(self, call: Call) -> bytes:
+        kwargs = {**call.kwargs, "timeout": remaining()} if call.has_deadline else call.kwargs
+        return self.message(call.method, call.collection, call.args, kwargs, unmet=call.unmet)
 
     def message(
         self,
@@ -247,7 +212,7 @@ class RemoteBackend(RpcBackend):
     ) -> bool:
         try:
             created = super().create_collection(name, schema, level, native_types, shard)
-        except _NoPlacementError:
+        except OlderServerError:
             created = super().create_collection(name, schema, level, native_types)
         server = self.pool._cluster.known
         if created and level is None and server is not None and server.is_node:
@@ -257,12 +222,12 @@ class RemoteBackend(RpcBackend):
         return created
 
     def is_unsharded(self, collection: Collection) -> bool:
-        with suppress(_NoPlacementError):
+        with suppress(OlderServerError):
             return super().is_unsharded(collection)
         return False
 
     def mark_unsharded(self, collection: Collection) -> None:
-        with suppress(_NoPlacementError):
+        with suppress(OlderServerError):
             super().mark_unsharded(collection)
 
     def migrate_types(self, collection: Collection, types: Mapping[str, str]) -> None:
@@ -275,10 +240,7 @@ class RemoteBackend(RpcBackend):
         except QueryError as error:
             if error.code != "unsupported_method":
                 raise
-            raise ConfigError(
-                "the server must run VelocityDB 0.2.0 or later to store documents with their "
-                "versions and times. Upgrade the server"
-            ) from None
+            raise no_load() from None
 
     def watch(
         self,
@@ -287,87 +249,6 @@ class RemoteBackend(RpcBackend):
         since: int | ChangeEvent | None,
     ) -> Watch:
         return RemoteWatch(self, collection, filter, since)
-
-
-def _with_timeout(
-    encode: Callable[[Mapping[str, Any]], bytes], kwargs: Mapping[str, Any], features: Features
-) -> bytes:
-    """Encode one attempt of a call, with the time that is left."""
-    if LIMITS not in features:
-        raise ConfigError(
-            "the server does not support the timeout argument. Upgrade the server, or omit it"
-        )
-    return encode({**kwargs, "timeout": remaining()})
-
-
-# The methods whose keyword arguments are omitted for a server that lacks this feature.
-_OPTIONS = {"scan_page": PAGE_LEVELS, "watch": SUMMARIES}
-
-
-def _with_options(
-    feature: str,
-    encode: Callable[[Mapping[str, Any]], bytes],
-    kwargs: Mapping[str, Any],
-    features: Features,
-) -> bytes:
-    return encode(kwargs if feature in features else {})
-
-
-def _no_native_types() -> ConfigError:
-    return ConfigError(
-        "the server does not support native types",
-        code="upgrade_required",
-        remedy="Upgrade the server to VelocityDB 0.3.0 or later",
-    )
-
-
-def _no_snapshots() -> ConfigError:
-    return ConfigError(
-        "the server does not support snapshots",
-        code="upgrade_required",
-        remedy="Upgrade the server, or the owner of the data directory, to a release after 0.3.0",
-    )
-
-
-class _NoRevalidationError(Exception):
-    """The server has an earlier release, so the client must repeat its searches."""
-
-
-class _NoBatchesError(Exception):
-    """The server has an earlier release, so the client must send each batch."""
-
-
-class _NoPlacementError(Exception):
-    """The server has an earlier release, which does not record `shard=False`."""
-
-
-class _NoBackfillError(Exception):
-    """The server has an earlier release, so the client must send an ordinary update."""
-
-
-class _NoFirstMatchError(Exception):
-    """The server has an earlier release, so the result of `find_one` is final."""
-
-
-def _with_feature(
-    feature: str,
-    error: Callable[[], Exception],
-    payload: bytes | Callable[[Features], bytes],
-    features: Features,
-) -> bytes:
-    """Return the payload of a call that requires a feature, if the server has it."""
-    if feature not in features:
-        raise error()
-    return payload if isinstance(payload, bytes) else payload(features)
-
-
-def _with_operations(
-    ops: Sequence[Sequence[Any]], payload: Callable[[Features], bytes]
-) -> Callable[[Features], bytes]:
-    """Require the feature of a commit that completes jobs."""
-    if any(op[0] == "done" for op in ops):
-        return partial(_with_feature, QUEUE_RULES, no_queue_rules, payload)
-    return payload
 
 
 class RemoteCollection(RpcCollection):
@@ -383,20 +264,20 @@ class RemoteCollection(RpcCollection):
     def _in_batches(self, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> int:
         try:
             count: int = self._backend.call(name, self, *args, **kwargs)
-        except _NoBatchesError:
+        except OlderServerError:
             return super()._in_batches(name, args, kwargs)
         return count
 
     def _backfill(self, id: str, filter: Mapping[str, Any], fields: Mapping[str, Any]) -> bool:
         try:
             return bool(self._backend.call("backfill", self, id, filter, fields))
-        except _NoBackfillError:
+        except OlderServerError:
             return super()._backfill(id, filter, fields)
 
     def _first_match(self, filter: Any, sort: Any) -> Document | None:
         try:
             return super()._first_match(filter, sort)
-        except _NoFirstMatchError:
+        except OlderServerError:
             return None
 
     def _scope_snapshot(self, database: Backend) -> RemoteSnapshot:
@@ -406,7 +287,7 @@ class RemoteCollection(RpcCollection):
     def _revalidate(self, ops: Sequence[Op]) -> list[int]:
         try:
             results: list[int] = self._backend.call("revalidate", None, named_ops(ops))
-        except _NoRevalidationError:
+        except OlderServerError:
             return super()._revalidate(ops)
         return results
 
