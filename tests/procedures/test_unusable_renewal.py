@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 
 from support.cluster.deployment import Deployment, retried, tls_flags
 from support.issuers import DAY, SERVER, Issued, authority
-from support.waiting import eventually
+from support.waiting import DEADLINE, eventually
 
 pytestmark = pytest.mark.slow
 
@@ -53,3 +55,19 @@ def test_a_restarted_node_rejoins_peers_that_have_rejected_renewals(tmp_path):
             retried(lambda: db["c"].put("b", {}))
             eventually(lambda: any("revoked" in (it.error or "") for it in db.cluster.members()))
             assert db.health().checks["certificate"].startswith("ok")
+
+
+def test_a_node_joins_with_its_previous_certificate(tmp_path):
+    with Deployment(tmp_path, 2) as nodes:
+        for name in nodes.addresses:
+            nodes.flags[name] = tls_flags(
+                Issued(name, OURS).install(tmp_path / f"{name}.tls", OURS.pem)
+            )
+        nodes.tls = Issued("app", OURS).install(tmp_path / "app.tls", OURS.pem)
+        with ThreadPoolExecutor(1) as threads:
+            joined = threads.submit(nodes.start, "n2", membership=["--join", nodes.addresses["n1"]])
+            eventually(lambda: "n2" in nodes.processes and "cannot join" in nodes.log("n2"))
+            UNUSABLE["usage clientAuth"]("n2").install(tmp_path / "n2.tls")
+            nodes.start("n1", membership=[])
+            joined.result(DEADLINE)
+        assert len(nodes.members()) == 2

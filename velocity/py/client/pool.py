@@ -14,6 +14,7 @@ import weakref
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
+from typing import TYPE_CHECKING
 
 from velocity._core.engine import detect_fork
 from velocity._core.errors import DatabaseClosedError, UnavailableError, database_closed
@@ -33,7 +34,6 @@ from velocity.py.client.recovery import Recovery
 from velocity.py.client.retry import Failure
 from velocity.py.client.server_info import server_info_of
 from velocity.py.client.socket_errors import reraise_unless_broken, timed
-from velocity.py.config.tls import TLSConfig, endpoint_of
 from velocity.py.runtime.forks import reset_on_fork
 from velocity.py.runtime.threads import native_lock, released_on_fork
 from velocity.py.wire.addresses import Address
@@ -42,6 +42,9 @@ from velocity.py.wire.features import SNAPSHOTS, TYPES, Features
 from velocity.py.wire.frames import ERROR, HELLO, Message
 from velocity.py.wire.handshake import hello, read_welcome
 from velocity.py.wire.values import decoded
+
+if TYPE_CHECKING:
+    from velocity.py.tls.endpoint import TLSEndpoint  # imports ssl
 
 SILENCE_SHORT = 0.1  # used instead of SILENCE if the timeout is below it
 RENEWAL_PATIENCE = 1.5  # seconds; a lease must outlast two such waits for a silent node
@@ -104,12 +107,12 @@ class Pool:
         self,
         addresses: Sequence[Address],
         timeout: float,
-        tls: TLSConfig | None = None,
+        tls: TLSEndpoint | None = None,
         token: str | None = None,
     ) -> None:
         detect_fork()
         self.addresses = list(addresses)
-        self._tls = None if tls is None else endpoint_of(tls, server=False)
+        self._tls = tls
         self._token = token
         self._cluster = ClusterCheck()
         self.timeout = timeout
@@ -133,8 +136,8 @@ class Pool:
 
     def separate(self) -> Pool:
         """Return a pool for renewals, which soon leaves a silent node. The caller closes it."""
-        pool = Pool(self.addresses, self.timeout, token=self._token)
-        pool._cluster, pool._tls = self._cluster, self._tls
+        pool = Pool(self.addresses, self.timeout, self._tls, self._token)
+        pool._cluster = self._cluster
         if self._has_nodes and len(self.addresses) > 1:
             pool._patience = RENEWAL_PATIENCE
         return pool

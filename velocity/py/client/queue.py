@@ -62,7 +62,8 @@ class RemoteJobStore(JobStore):
         call = Call(VERBS[verb], None, args, NO_KEYWORDS)
 
         def payload(features: Features) -> bytes:
-            return self._encode[verb](adapted(call, fallbacks_of(call), features).args, NO_KEYWORDS)
+            supported = adapted(call, fallbacks_of(call), features)
+            return self._encode[verb](tuple(supported.args), NO_KEYWORDS)
 
         try:
             return result_of(pool.exchange(CALL, payload, is_idempotent))

@@ -38,6 +38,7 @@ from velocity.py.client.snapshot import ImplicitRemoteSnapshot, RemoteSnapshot
 from velocity.py.client.watch import RemoteWatch
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.config.settings import NAME_LEASE, Config
+from velocity.py.config.tls import endpoint_of
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.enums import Consistency
 from velocity.py.records.results import Health, Stats, known_fields
@@ -57,6 +58,7 @@ from velocity.py.wire.values import encoded
 if TYPE_CHECKING:
     from velocity.py.api.queue.store import JobStore
     from velocity.py.schema.definition import Schema
+    from velocity.py.tls.endpoint import TLSEndpoint
 
 
 class RemoteBackend(RpcBackend):
@@ -380,8 +382,10 @@ def _server_address(text: str) -> Address:
         ) from None
 
 
-def open_remote(addresses: Sequence[str], options: ConnectOptions) -> RemoteBackend:
-    """Connect to the first of these servers that responds."""
+def open_remote(
+    addresses: Sequence[str], options: ConnectOptions, tls: TLSEndpoint | None = None
+) -> RemoteBackend:
+    """Connect to the first of these servers that responds. `tls` is `options.tls`, if loaded."""
     if not addresses:
         raise ConfigError(
             "connect requires at least one address, such as 127.0.0.1:7101 or unix:PATH"
@@ -389,7 +393,9 @@ def open_remote(addresses: Sequence[str], options: ConnectOptions) -> RemoteBack
     known = [_server_address(each) for each in addresses]
     for address in known:
         address.require_tls(options.tls, options.insecure)
-    pool = Pool(known, options.timeout, options.tls, options.token)
+    if tls is None and options.tls is not None:
+        tls = endpoint_of(options.tls, server=False)
+    pool = Pool(known, options.timeout, tls, options.token)
     backend, connection = RemoteBackend(pool, options.default), pool.take()
     reported = known_fields(Capabilities, connection.server_info.capabilities)
     backend.capabilities = replace(

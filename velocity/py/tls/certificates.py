@@ -76,12 +76,11 @@ class Certificates(ABC, Generic[T]):
 
     def _reload(self, found: dict[str, bytes]) -> None:
         """Use the files or record their error. No lock is held while the user's code may run."""
+        error = None
         try:
             context, credentials = self._load(*self._paths), self._checked(found)
         except ConfigError as problem:
             error = self._describe(problem)
-        else:
-            error = None
         with _lock:
             if contents_of(self._paths) != found:
                 return  # the attempt may have read a mixture of two versions

@@ -20,7 +20,9 @@ from velocity._core.errors import (
 )
 from velocity._core.loggers import logger
 from velocity._core.waiting import steady_clock
-from velocity.py.api.connect import connect
+from velocity.py.api.database import VelocityDB
+from velocity.py.api.registry import ConnectOptions
+from velocity.py.client.remote import open_remote
 from velocity.py.cluster.node.log_store import RECOVERED
 from velocity.py.cluster.node.node import Node
 from velocity.py.config.cluster import ClusterConfig
@@ -54,8 +56,10 @@ def enter_cluster(node: Node, cluster: ClusterConfig, timeout: float) -> None:
         _await_peers(node, timeout)
 
 
-def _ask(cluster: ClusterConfig, address: str, timeout: float, *request: Any) -> Any:
-    with connect(address, tls=cluster.tls, timeout=timeout, insecure=cluster.insecure) as member:
+def _ask(node: Node, cluster: ClusterConfig, address: str, timeout: float, *request: Any) -> Any:
+    """Make a request as a client, with the certificate in use. The files may be unusable."""
+    options = ConnectOptions(cluster.tls, timeout, insecure=cluster.insecure)
+    with VelocityDB(backend=open_remote([address], options, node.transport.tls)) as member:
         return member.cluster._ask(*request)
 
 
@@ -94,8 +98,10 @@ def _request_add(
     for number, address in enumerate(addresses, 1):
         try:
             if len(addresses) > 1:  # skip a dead member quickly
-                _ask(cluster, address, min(timeout, 2 * PROBE_TIMEOUT), "leader")
-            node.add_addresses(_ask(cluster, address, timeout, "add", node.name, node.peers.info))
+                _ask(node, cluster, address, min(timeout, 2 * PROBE_TIMEOUT), "leader")
+            node.add_addresses(
+                _ask(node, cluster, address, timeout, "add", node.name, node.peers.info)
+            )
         except UnavailableError as error:
             node.joined |= error.outcome == "unknown"
             if number == len(addresses):
@@ -113,7 +119,7 @@ def _check_same_cluster(node: Node, cluster: ClusterConfig, timeout: float) -> N
     own, foreign = node.replica.members.cluster, []
     for address in cluster.seeds if own else ():
         with suppress(UnavailableError, QueryError):  # older releases do not support the request
-            theirs = _ask(cluster, address, min(timeout, PROBE_TIMEOUT), "number")
+            theirs = _ask(node, cluster, address, min(timeout, PROBE_TIMEOUT), "number")
             if theirs == own:
                 return
             if theirs:
@@ -164,7 +170,7 @@ def _identify_seeds(node: Node, cluster: ClusterConfig) -> None:
         if node.wait_for_stop(0) or node.transport.is_connected_to(address):
             continue
         with suppress(VelocityError):
-            name, theirs = _ask(cluster, address, PROBE_TIMEOUT, "identify")
+            name, theirs = _ask(node, cluster, address, PROBE_TIMEOUT, "identify")
             if node.identity.joining or theirs == node.members.cluster:
                 node.add_addresses({name: address}, configured=True)
 

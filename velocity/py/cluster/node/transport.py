@@ -64,7 +64,7 @@ class Transport:
     ) -> None:
         self._name, self._hello, self.grants = name, hello, grants
         self._negotiate, self._on_refused = negotiate, on_refused
-        self._tls = None if tls is None else endpoint_of(tls, server=False, holder=holder)
+        self.tls = None if tls is None else endpoint_of(tls, server=False, holder=holder)
         self._connections: dict[str, _PeerConnection] = {}
         self.accepted_by: set[str] = set()  # the peers that have ever accepted a handshake
 
@@ -129,8 +129,8 @@ class Transport:
         connected = connected_to(connection.address, IO_TIMEOUT)
         if connection.address.path is None:
             set_send_timeout(connected, SEND_TIMEOUT)
-        if self._tls is not None:
-            connected = self._tls.wrap_socket(connected, server_hostname=connection.address.host)
+        if self.tls is not None:
+            connected = self.tls.wrap_socket(connected, server_hostname=connection.address.host)
         channel = FramedSocket(connected)
         check_certificate(channel.peer_names(), connection.peer)
         check_granted(channel.peer_names(), self.grants())
