@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import random
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import ExitStack, closing
 
@@ -16,7 +15,6 @@ from velocity import BatchOperation
 from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.raft.entries import CallBatch
 from velocity.py.cluster.raft.members import Members
-from velocity.py.cluster.state import filtered_writes
 from velocity.py.cluster.state.replica import Replica
 from velocity.py.cluster.writes import evaluation
 from velocity.py.wire.values import encoded
@@ -179,12 +177,3 @@ def test_a_write_by_filter_finds_what_had_not_expired_at_the_time_of_its_entry(t
             apply(1, "put_many", pairs, collection=named, kwargs={"ttl": ttl})
         assert apply(50, "_write_matches", named, {"n": 0}, ADD) == 10_000
         assert apply(200, "_write_matches", named, {}, None) == 0
-
-
-@pytest.mark.parametrize("count", [0, 1, 1024, 20_000])
-@pytest.mark.parametrize("arrange", [list, sorted])
-def test_ids_are_sorted_in_bounded_blocks(monkeypatch, count, arrange):
-    monkeypatch.setattr(filtered_writes, "BLOCK", 1024)
-    ids = arrange(map(str, random.Random(count).choices(range(count), k=count)))
-    blocks = list(filtered_writes.sorted_blocks(ids))
-    assert sum(blocks, []) == sorted(ids) and max(map(len, blocks)) < 2048

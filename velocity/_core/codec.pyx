@@ -6,6 +6,8 @@ from cpython.bytes cimport PyBytes_FromStringAndSize
 from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
 from libc.string cimport memcpy, memset
 
+from velocity._core.limits cimport BYTES_PER_OFFER, copied_bytes, offer_gil
+
 from velocity._core.errors import SchemaError
 
 cdef extern from "<stdbool.h>":

@@ -894,6 +894,9 @@ def track_checksum(collection: CollectionBase) -> None:
 def documents_checksum(engine: Engine) -> int:
     """Return the checksum of the tracked collections. Call it on the applying thread."""
 
+def collection_checksum(collection: CollectionBase) -> int | None:
+    """Return a collection's checksum, or None if it is not tracked. Call it between two batches."""
+
 def catalog_version(engine: Engine) -> int:
     """Return a counter of the engine's catalog changes since it was opened."""
 

@@ -9,7 +9,7 @@ from velocity._core.core cimport (
     names_enable_native_types, names_free, names_native_types, names_new, pycodec_init, record_read,
     value_encode, vel_align8, vel_record,
 )
-from velocity._core.limits cimport check_limits, limits_attach
+from velocity._core.limits cimport check_limits, limits_attach, offer_gil_at
 
 import re
 from collections.abc import Mapping
@@ -214,11 +214,13 @@ cdef class Filter:
         return 0
 
     cdef int scan_decide(self, vel_scan *s) except -1:
-        cdef size_t at = 0
+        cdef size_t at = 0, done = 0
         cdef vel_record r
         cdef c_bool matches
         while at < s.unsure.size and s.count < s.limit:
             check_limits()
+            done += 1
+            offer_gil_at(done)
             record_read(s.unsure.data + at, &r)
             self._check(filter_decide_record(&self.f, &r, &matches))
             if matches:

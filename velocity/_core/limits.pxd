@@ -1,7 +1,9 @@
 # The limits of the running call, for other extension modules. See base/limits.h.
 
+from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from cpython.exc cimport PyErr_CheckSignals
 from libc.stdint cimport int64_t, uint32_t, uint64_t
+from libc.string cimport memcpy
 
 cdef extern from "base/limits.h" nogil:
     ctypedef unsigned long pthread_key_t
@@ -41,6 +43,32 @@ cdef object enter_budget(uint64_t memory)
 cdef int leave_budget(object limits) except -1
 # Raise the exception for VEL_E_STOPPED.
 cdef int raise_stopped() except -1
+# Let a thread run that has been waiting for the GIL. Every loop whose length grows with the data
+# calls this at least once a millisecond, where it could also release the GIL.
+cdef void offer_gil() noexcept
+cpdef release(container)
+
+cdef enum:
+    ITEMS_PER_OFFER = 128
+    BYTES_PER_OFFER = 32768
+    COPIED_ATTACHED_MAX = 1048576  # bytes
+
+
+cdef inline void offer_gil_at(size_t done) noexcept:
+    """Call this for each item of a loop. A short loop never offers the GIL."""
+    if done % ITEMS_PER_OFFER == ITEMS_PER_OFFER - 1:
+        offer_gil()
+
+
+cdef inline bytes copied_bytes(const void *data, size_t size):
+    """Copy memory that no other thread changes. A long copy releases the GIL."""
+    if size <= COPIED_ATTACHED_MAX:
+        return PyBytes_FromStringAndSize(<const char *>data, <Py_ssize_t>size)
+    cdef bytes made = PyBytes_FromStringAndSize(NULL, <Py_ssize_t>size)
+    cdef char *to = PyBytes_AS_STRING(made)
+    with nogil:
+        memcpy(to, data, size)
+    return made
 
 
 cdef inline void limits_attach() noexcept:

@@ -1,7 +1,10 @@
 """The limits of the running call: a timeout, cancellation and a memory budget.
 
 They apply to the thread, task or greenlet that entered them. In a container, every call is also
-bounded by the memory that is left (base/pressure.h). With neither, the functions here do nothing.
+bounded by the memory that is left (base/pressure.h). With neither, the checks do nothing.
+
+No call may keep the GIL for long, since a cluster node runs Raft in Python. The loops here offer it
+to other threads, and `release` and `LongList` do so while they free a large structure.
 """
 
 from collections.abc import Callable, Iterable
@@ -64,6 +67,22 @@ class Growth:
     def check(self) -> None:
         """Raise MemoryLimitError if the loop has taken most of what was left."""
 
+@final
+class LongList(list[_T]):
+    """A list for intermediate results, which frees its items with `release` when it is freed."""
+
+@final
+class FullCollectionDelay:
+    """A reentrant context manager that postpones the garbage collector's full passes while the heap
+    is large and a long loop has run in the last ten seconds, for at most five minutes at a time.
+    """
+
+    def __enter__(self) -> None: ...
+    def __exit__(self, kind: object, error: object, trace: object) -> None: ...
+
+def release(container: list[Any] | dict[Any, Any] | set[Any]) -> None:
+    """Empty a container, and free in steps what only it refers to, at any depth."""
+
 def is_limited() -> bool:
     """Return whether the running call has limits."""
 
@@ -118,6 +137,9 @@ def checked(items: Iterable[_T]) -> Iterable[_T]:
 
 def held(items: Iterable[_T]) -> Iterable[_T]:
     """Like `checked`, for items that the caller keeps: they also count against the budget."""
+
+def held_list(items: Iterable[_T]) -> list[_T]:
+    """Return `list(held(items))`. After an error, `release` frees the items so far."""
 
 def checked_copy(items: Iterable[_T]) -> list[_T]:
     """Return the items as a new list. Raise MemoryLimitError if it does not fit the container."""

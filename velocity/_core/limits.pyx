@@ -1,4 +1,6 @@
-"""The limits of the running call: a timeout, cancellation and a memory budget (base/limits.h)."""
+"""The limits of the running call: a timeout, cancellation, a memory budget (base/limits.h), and
+how long it keeps the GIL.
+"""
 
 cimport cython
 from cpython.dict cimport PyDict_Next
@@ -7,7 +9,7 @@ from cpython.pythread cimport PyThread_get_thread_ident
 from cpython.ref cimport Py_DECREF, Py_INCREF
 from libc.math cimport INFINITY
 
-from sys import getsizeof
+from sys import getallocatedblocks, getsizeof, getswitchinterval
 
 from velocity._core.errors import NOTHING_CHANGED, MemoryLimitError, QueryError, QueryTimeoutError
 
@@ -37,6 +39,10 @@ DEF SECONDS_MAX = 1e8   # longer timeouts are clamped
 DEF SHARED_MIN = 8      # an object with this many references is counted as shared
 DEF DEPTH_MAX = 200     # of the containers that are measured
 DEF CHECKED_BYTES = 1048576  # of one value that are measured between two checks of the limits
+
+include "bindings/steps/gil.pxi"
+include "bindings/steps/freeing.pxi"
+include "bindings/steps/collector.pxi"
 
 cdef struct Scope:
     vel_limits limits  # first, so that a pointer to it is one to the scope
@@ -307,6 +313,7 @@ cdef class Meter:
             self.next_check = self.size + CHECKED_BYTES
             check_held(self.size)
             check_limits()
+            offer_gil()
         kind = type(<object>value)
         if kind is int or kind is float:
             self.size += 32
@@ -332,13 +339,14 @@ def size_of(value):
     return meter.size
 
 
-def fill(list kept not None, items, double memory):
+def fill(kept, items, double memory):
     cdef Meter meter = Meter.__new__(Meter)
     if memory == INFINITY:
         kept.extend(held(items))
         return True
     for item in checked(items):
         kept.append(item)
+        offer_gil_at(len(kept))
         meter.size += 8
         meter.next_check = meter.size + CHECKED_BYTES
         meter.measure(<PyObject *>item, 0)
@@ -357,12 +365,15 @@ cdef class _Checked:
     cdef object items
     cdef Meter meter
     cdef vel_growth growth
+    cdef size_t done
 
     def __iter__(self):
         return self
 
     def __next__(self):
         check_limits()
+        self.done += 1
+        offer_gil_at(self.done)
         item = next(self.items)
         if self.meter is not None:
             self.meter.add(item)
@@ -385,6 +396,18 @@ def checked(items):
 
 def held(items):
     return checking(items, True)
+
+
+def held_list(items):
+    cdef list kept = []
+    try:
+        for item in checking(items, True):
+            kept.append(item)
+            offer_gil_at(len(kept))
+    except Exception:
+        release(kept)
+        raise
+    return kept
 
 
 cpdef list checked_copy(object items):

@@ -21,7 +21,7 @@ from weakref import WeakSet
 from velocity._core.codec import Codec
 from velocity._core.engine import pipeline_shape, unshared
 from velocity._core.errors import MemoryLimitError, NotFoundError, QueryError, VelocityError
-from velocity._core.limits import Limits, budget, held
+from velocity._core.limits import Limits, budget, held_list
 from velocity.py.api.pipeline_operands import plain_pipeline
 from velocity.py.language.aggregate.equality_join import INDEX_LOOKUP_COST
 from velocity.py.language.aggregate.group import Group, SortByCount
@@ -36,6 +36,7 @@ from velocity.py.language.workspace import Workspace
 from velocity.py.values import clock
 from velocity.py.values.equality import copied
 from velocity.py.values.native import has_native
+from velocity.py.values.sorting import in_order
 
 if TYPE_CHECKING:
     from velocity._core.document import Document
@@ -208,7 +209,7 @@ class _Collections:
 
     def matching(self, name: str, filter: Mapping[str, Any]) -> tuple[int, Iterable[Fields]] | None:
         found = self.find(name, filter)
-        return None if found is None else (len(found), as_fields(sorted(found, key=_id_of)))
+        return None if found is None else (len(found), as_fields(in_order(found, _id_of)))
 
     def with_ids(self, name: str, ids: Iterable[str]) -> Iterable[Fields]:
         collection = self.existing(name)
@@ -274,7 +275,7 @@ class _Pipeline:
         return results if _PASS_THROUGH.issuperset(map(type, rest)) else map(_unshared, results)
 
     def results(self) -> list[Fields]:
-        return list(held(self.output()))
+        return held_list(self.output())
 
     def release(self) -> None:
         """End the call, and keep the pipeline for the next one of its shape."""

@@ -72,10 +72,10 @@ def with_new_ids(documents: Iterable[Fields]) -> list[tuple[str, Fields]]:
     return [(new_id(), fields) for fields in checked(each(documents, "add", "documents"))]
 
 
-def delete_all(collection: Collection, ids: list[str]) -> None:
-    for at in range(0, len(ids), DELETE_CHUNK):
+def delete_all(collection: Collection, ids: list[str], chunk: int = DELETE_CHUNK) -> None:
+    for at in range(0, len(ids), chunk):
         with finishing("Some documents were deleted") if at else nullcontext():
-            collection.delete_many(ids[at : at + DELETE_CHUNK])
+            collection.delete_many(ids[at : at + chunk])
 
 
 def put_in_chunks(collection: Collection, documents: Iterator[Document]) -> None:

@@ -8,12 +8,13 @@ from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.filter import Filter
-from velocity._core.limits import Meter, checked
+from velocity._core.limits import Meter, checked, release
 from velocity.py.language.arguments import check_path
 from velocity.py.language.expressions.values import MISSING, leaves
 from velocity.py.language.id_field import ID
 from velocity.py.values.equality import copied
 from velocity.py.values.ordering import order_key
+from velocity.py.values.sorting import in_order
 
 if TYPE_CHECKING:
     from velocity._core.document import Document
@@ -28,12 +29,15 @@ def distinct(collection: Collection, field: Any, filter: Mapping[str, Any] | Non
     values = _values(collection, field, filter) if few is None else _leaves(few, parts)
     found: dict[bytes, Any] = {}
     meter = Meter()
-    for value in checked(values):
-        for item in value if isinstance(value, list) else (value,):
-            if (key := order_key(item)) not in found:
-                found[key] = item
-                meter.add((key, item))
-    return [copied(found[key]) for key in checked(sorted(found))]
+    try:
+        for value in checked(values):
+            for item in value if isinstance(value, list) else (value,):
+                if (key := order_key(item)) not in found:
+                    found[key] = item
+                    meter.add((key, item))
+        return [copied(found[key]) for key in checked(in_order(found))]
+    finally:
+        release(found)
 
 
 @lru_cache(maxsize=256)

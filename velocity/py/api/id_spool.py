@@ -13,6 +13,7 @@ from typing import IO
 from velocity._core.errors import NOTHING_CHANGED, StorageError
 from velocity._core.limits import checked
 from velocity.py.runtime.files import read_at
+from velocity.py.values.sorting import in_order
 
 RUN_BYTES = 16 << 20  # of ids in memory
 BLOCK_IDS = 256  # a merge holds one block of each run
@@ -39,8 +40,7 @@ class IdSpool:
             self._ids += some
             self._size += sum(map(len, some)) + ID_OVERHEAD * len(some)
             if self._size > RUN_BYTES:
-                self._ids.sort()
-                self._write_run(iter(self._ids))
+                self._write_run(iter(in_order(self._ids)))
                 self._ids, self._size = [], 0
 
     def distinct(self) -> Iterator[str]:
@@ -48,8 +48,7 @@ class IdSpool:
         while len(self._runs) > MERGED_MAX:
             some, self._runs = self._runs[:MERGED_MAX], self._runs[MERGED_MAX:]
             self._write_run(iter(checked(heapq.merge(*map(self._read_run, some)))))
-        self._ids.sort()
-        merged = heapq.merge(self._ids, *map(self._read_run, self._runs))
+        merged = heapq.merge(in_order(self._ids), *map(self._read_run, self._runs))
         return map(itemgetter(0), groupby(merged))
 
     def _write_run(self, ids: Iterator[str]) -> None:

@@ -22,6 +22,7 @@ from velocity.py.language.conditions import Conditions, Limits, conditions_of, h
 from velocity.py.language.expressions.sort import sort_key
 from velocity.py.language.expressions.values import MISSING, leaves
 from velocity.py.language.id_field import ID
+from velocity.py.values.sorting import in_order
 
 FEW = 16  # documents that are tested or sorted instead of using an index
 COMBINATIONS_MAX = 1024  # of the values at several paths, in a filter or in a document
@@ -74,7 +75,7 @@ class Lookup:
                 self._test, (each for each in checked(table.values()) if each is not None)
             )
             if order:
-                found = sorted(found, key=lambda each: sort_key(with_id(each), order))
+                found = in_order(found, lambda each: sort_key(with_id(each), order))
         return list(islice((each for each in found if each.id not in hidden), limit))
 
     def may_match(self, table: DocumentTable) -> bool:

@@ -16,6 +16,7 @@ from velocity.py.language.arguments import checked_count, sort_of
 from velocity.py.language.expressions.sort import sort_key
 from velocity.py.language.projections import part_of
 from velocity.py.values.equality import copied
+from velocity.py.values.sorting import in_order
 
 if TYPE_CHECKING:
     from velocity.py.api.searches import ScannedRange
@@ -178,7 +179,7 @@ class Page:
     def select(self, found: list[Document]) -> list[Document]:
         """Sort the stored and the buffered matches, and return those on the page."""
         if self.order:
-            found.sort(key=self.key)
+            found = in_order(found, self.key)
         return found[self.start : self.end]
 
     def key(self, document: Document) -> bytes:

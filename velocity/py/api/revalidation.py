@@ -37,6 +37,7 @@ from velocity.py.api.lookup import Lookup, new_table
 from velocity.py.api.overlay import AFTER_IDS, Hidden, Page, StoredMatches, matcher
 from velocity.py.api.searches import DIGESTED_AT_ONCE, Digest
 from velocity.py.language.id_field import ID, names_id
+from velocity.py.values.sorting import in_order
 
 if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
@@ -308,7 +309,7 @@ class _Find:
 
     def _compare(self) -> bool | None:
         page, known = self._page, self._walked | self._read
-        keys = sorted([*known.values(), *self._own_keys])
+        keys = in_order([*known.values(), *self._own_keys])
         horizons = [] if self._horizon is None else [self._horizon]
         if not self._is_complete:  # every match before an unchanged document of the run is known
             if page.end and not self._walked:

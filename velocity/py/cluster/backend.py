@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack
 from functools import partial
 from itertools import chain
 from operator import itemgetter
@@ -21,6 +22,7 @@ from velocity._core.errors import (
     CorruptionError,
     NotFoundError,
 )
+from velocity._core.limits import FullCollectionDelay
 from velocity.py.api.backend import Backend, BackendSnapshot, Capabilities, Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
@@ -62,6 +64,7 @@ REPLICA_SETTINGS = (
     "storage_mode", "cache_size", "max_memory", "default", "sync_writes", "flush_interval",
     "timeout", "history_size", "history_age",
 )  # fmt: skip
+_FULL_COLLECTION_DELAY = FullCollectionDelay()  # a pass over a large result would stop Raft
 _CORRUPT_NODE = f"If the other nodes are intact, no restore or repair is needed. {REPLACE_NODE}"
 
 
@@ -122,6 +125,8 @@ class NodeBackend(EmbeddedBackend):
         self.node.replica.history.check_serving = self.node.check_serving
         self.node.grants = lambda: self.admin.access
         self.sender, self._links = Sender(self.node), IncomingLinks(self.node)
+        self._protection = ExitStack()
+        self._protection.enter_context(_FULL_COLLECTION_DELAY)
         try:
             self._start(cluster, listener)
         except BaseException:
@@ -189,6 +194,7 @@ class NodeBackend(EmbeddedBackend):
             self.node.close()  # fails the waiting calls
             self.sender.join()
             self._replicated.close()
+            self._protection.close()
 
     def prepare_for_tasks(self) -> None:
         self.replicated.prepare_for_tasks()

@@ -22,6 +22,7 @@ from velocity.py.api.queue.settings import lacks_slot_index, store_settings, sto
 from velocity.py.api.queue.store import NO_KEYWORDS, VERBS, JobStore
 from velocity.py.cluster.node.admission import admit, headroom, result_size
 from velocity.py.cluster.raft.capabilities import CURRENT_QUEUE_RULES, QUEUE_OPERATIONS, Capability
+from velocity.py.cluster.writes.long_searches import LongSearchError
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.embedded.queue import EngineJobStore
 
@@ -52,6 +53,8 @@ class LegacyJobStore(JobStore):
         check_write(self.jobs)
         try:
             return backend.writer.claims.claim(self.jobs, filter, ORDER, update, return_new=True)
+        except LongSearchError:
+            return super()._update_first(filter, update)
         finally:
             backend.writes.count += 1
 

@@ -17,6 +17,7 @@ from velocity._core.limits import remaining
 from velocity._core.usage import forwarder
 from velocity._core.waiting import PendingRequest, TaskWait, steady_clock
 from velocity.py.api.backend import Admin, Capabilities, Op
+from velocity.py.api.bulk import delete_all
 from velocity.py.api.collection import Collection, Level
 from velocity.py.api.methods import METHODS, WIRE_METHODS, Access, Method
 from velocity.py.api.queue.served import serve_call
@@ -44,6 +45,7 @@ if TYPE_CHECKING:
     from velocity.py.runtime.runner import Runner
 
 SERVED_MAX = 256  # cached handles for clients' calls, including those of dropped collections
+CLEARED_AT_ONCE = 4096  # documents in one entry; the longest ids still fit
 WEAK = {"local", "eventual"}  # read levels that need no read barrier
 
 
@@ -165,6 +167,12 @@ class ReplicatedCollection(RpcCollection):
         except (DatabaseClosedError, NotFoundError):  # the replica was replaced, or is behind
             yield from super()._candidate_ids(filter)
 
+    def _clear(self) -> None:
+        """Delete in many entries, between which other calls take effect."""
+        self._node.before_read(self._backend.config.timeout)
+        ids = self._node.replica.reading(lambda _: self._in_replica()._ids())
+        delete_all(self, ids, CLEARED_AT_ONCE)
+
     def _in_replica(self) -> EmbeddedCollection:
         """The same collection in this node's replica."""
         replica, local = self._node.replica, self._local
@@ -254,6 +262,8 @@ class ReplicatedBackend(RpcBackend):
         """`session` is the calling client's session, or None for a call in this process."""
         if method.access is Access.READ:
             return self._read(method, collection, args, kwargs, session)
+        if method.name == "clear" and isinstance(collection, ReplicatedCollection):
+            return collection._clear(*args, **kwargs)
         if remaining() is not None:
             args, kwargs = with_lists(args, kwargs)
         if method.name in MIXED and needs_conversion(self, method, args, kwargs):

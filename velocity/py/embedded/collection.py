@@ -20,7 +20,7 @@ from velocity._core.engine import (
     selector,
 )
 from velocity._core.foreign import Fields, TimeToLive
-from velocity._core.limits import checked, held, remaining, unlimited
+from velocity._core.limits import checked, held_list, remaining, unlimited
 from velocity._core.usage import check_added, forwarder
 from velocity.py.api.collection import Collection, Filter, Level
 from velocity.py.api.interface import SearchFields
@@ -129,7 +129,7 @@ class EmbeddedCollection(MatchWriter, EmbeddedQueries, Collection):  # type: ign
             view, more = cast(EmbeddedCollection, state), None if most is None else most + 1
             headers = view._query_headers(filter, sort, sort_of(sort), skipped, more)[0]
             found = view._documents_of(headers[:most], filter)
-            documents = list(held(found if project is None else map(project, found)))
+            documents = held_list(found if project is None else map(project, found))
         has_more = len(headers) == more
         total = None if has_more or (skipped and not headers) else skipped + len(documents)
         return QueryResult(documents, has_more, total, self, filter)

@@ -12,6 +12,7 @@ from velocity.py.api.aggregation import PipelineInput
 from velocity.py.language.aggregate.equality_join import are_operands
 from velocity.py.language.id_field import ID
 from velocity.py.language.native.stages import NativeStages
+from velocity.py.values.sorting import in_order
 
 if TYPE_CHECKING:
     from velocity.py.embedded.queries import EmbeddedQueries
@@ -93,7 +94,7 @@ class JoinTables:
                     break
                 found = database.find(name, filter)
             if found is not None:
-                evaluator.join(0, sorted(found, key=_id_of), exact)
+                evaluator.join(0, in_order(found, _id_of), exact)
                 self._step = max(self._step, count + count // 4 + 1)
                 return count
             count = self._step = count // 2

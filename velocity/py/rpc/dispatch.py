@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 from velocity._core.engine import FastPathHandler
 from velocity._core.errors import QueryError, VelocityError
+from velocity._core.limits import release
 from velocity._core.loggers import logger
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import WIRE_METHODS, Method, Target
@@ -21,6 +22,8 @@ from velocity.py.rpc.snapshots import ServedSnapshot
 from velocity.py.wire.errors import error_data
 from velocity.py.wire.frames import ERROR, RESULT
 from velocity.py.wire.values import decoded, encoded, encoded_result
+
+FREED_AT_ONCE_MAX = 1 << 20  # bytes of a call and its reply
 
 
 class WireCall(NamedTuple):
@@ -98,11 +101,23 @@ def handle_call(
 ) -> tuple[int, bytes]:
     """Execute a CALL frame, on any thread. Return the reply's kind and payload; never raise."""
     try:
-        return reply_of(execute(db, parse(decoded(payload)), session))
+        return _reply_to(db, payload, session, execute)
     except Exception as error:
         if not isinstance(error, (VelocityError, ValueError, TypeError, LookupError)):
             logger.exception("unexpected error while executing a client's request")
         return reply_of(error, failed=True)
+
+
+def _reply_to(
+    db: VelocityDB, payload: bytes, session: Session, execute: Execute
+) -> tuple[int, bytes]:
+    """The objects of a large call or result are freed in steps."""
+    objects = [parse(decoded(payload))]
+    objects.append(execute(db, objects[0], session))
+    reply = reply_of(objects[1])
+    if len(payload) + len(reply[1]) > FREED_AT_ONCE_MAX:
+        release(objects)
+    return reply
 
 
 def reply_of(result: Any, failed: bool = False) -> tuple[int, bytes]:

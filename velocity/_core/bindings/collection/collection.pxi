@@ -501,6 +501,7 @@ cdef class CollectionBase:
         for at in range(0, <size_t>len(ids), READ_AT_ONCE):
             if at:
                 check_growth(&growth)
+                offer_gil()
             count = min(<size_t>len(ids) - at, <size_t>READ_AT_ONCE)
             yield_gil()
             for i in range(count):
@@ -579,6 +580,7 @@ cdef class CollectionBase:
             check_fit(records.size, 0)
             documents.append(document_new(hold, self.c.names, records.data + at))
             at += vel_align8(record_size(records.data + at))
+            offer_gil_at(len(documents))
         records.size = 0
         return 0
 

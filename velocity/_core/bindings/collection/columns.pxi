@@ -104,6 +104,7 @@ cdef class ColumnData:
         cdef vel_growth growth = vel_growth(0, 0)
         for i in range(self.count):
             check_growth(&growth)
+            offer_gil_at(i)
             type, start = types[i], at
             if type == COLUMN_STRING or type == COLUMN_BYTES or type == COLUMN_OTHER:
                 at = values[i + 1]

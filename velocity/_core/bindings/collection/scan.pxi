@@ -173,6 +173,7 @@ cdef class Scan:
         c._check()
         if before:
             check_growth(&self.growth)
+            offer_gil()
         range_begin(&r, low, high)
         memset(&arena, 0, sizeof(arena))
         try:

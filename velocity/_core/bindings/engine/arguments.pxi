@@ -28,8 +28,12 @@ cdef void range_begin(vel_range *r, bytes low, bytes high) noexcept:
 
 cdef list ids_list(const vel_id *ids, size_t count, const vel_buffer *arena):
     check_fit(0, count * STRING_SIZE + arena.size)
-    return [PyUnicode_DecodeUTF8(<const char *>arena.data + ids[i].at, ids[i].size, NULL)
-            for i in range(count)]
+    cdef list found = []
+    cdef size_t i
+    for i in range(count):
+        found.append(PyUnicode_DecodeUTF8(<const char *>arena.data + ids[i].at, ids[i].size, NULL))
+        offer_gil_at(i)
+    return found
 
 
 cdef int64_t expiry_of(object ttl, int64_t now) except -1:

@@ -96,6 +96,7 @@ cdef class _Batch:
         cdef vel_write *w
         cdef Py_ssize_t size = 0
         cdef const char *bytes = NULL
+        offer_gil_at(self.count())
         if c.e != self.engine.e:
             raise SchemaError(f"collection {c.name!r} belongs to another database")
         if c._waiting is not None:

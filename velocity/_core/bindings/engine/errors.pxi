@@ -4,8 +4,10 @@ from velocity._core.limits cimport (
     VEL_E_STOPPED, check_entry, check_fit, check_growth, check_held, check_limits, limits_attach,
     limits_current, limits_fit, raise_stopped, vel_growth,
 )
-from velocity._core.limits cimport checked_copy, enter_budget, leave_budget
-from velocity._core.limits import budget, checked, within
+from velocity._core.limits cimport (
+    checked_copy, copied_bytes, enter_budget, leave_budget, offer_gil, offer_gil_at,
+)
+from velocity._core.limits import LongList, budget, checked, within
 
 cdef extern from "python/pyinterrupt.h":
     enum: WATCHED_MIN

@@ -19,7 +19,6 @@ cdef extern from "value/value.h":
     bint ascii_valid(const uint8_t *s, size_t size)
 
 DEF MESSAGE_DEPTH_MAX = 160  # a document's 128 levels, plus the envelope
-DEF ITEMS_PER_TURN = 8192  # of a list, after which other threads, such as an event loop, may run
 DEF RECENT_NAMES = 1024
 DEF RECENT_NAME_MAX = 64  # bytes
 
@@ -34,7 +33,7 @@ def message_encode(fields not None, mark not None, size_t size_max, bint tuples=
     For a value that documents cannot hold, `mark` returns a substitute or its encoded bytes. If
     `tuples` is false, tuples are encoded as lists.
     """
-    cdef writer w = writer(vel_buffer(NULL, 0, 0), size_max, False, tuples, False)
+    cdef writer w = writer(vel_buffer(NULL, 0, 0), size_max, False, tuples, False, 0)
     try:
         put_fields(&w, fields, mark, 0)
         return written(&w)
@@ -61,7 +60,7 @@ cdef class CallEncoder:
 
     def encode(self, tuple args not None, dict kwargs not None):
         """Encode a call: the constant fields, "kwargs" unless it is empty, then "args"."""
-        cdef writer w = writer(vel_buffer(NULL, 0, 0), self.size_max, False, True, False)
+        cdef writer w = writer(vel_buffer(NULL, 0, 0), self.size_max, False, True, False, 0)
         try:
             put_count(&w, self.count + (2 if kwargs else 1))
             put_bytes(&w, <const char *>self.head, <size_t>len(self.head))
@@ -85,7 +84,7 @@ def message_decode(bytes message not None, unmark not None, int raw_level=-1):
     deep in a field is returned undecoded, as bytes.
     """
     cdef const uint8_t *begin = message
-    cdef reader r = reader(<PyObject *>unmark, raw_level)
+    cdef reader r = reader(<PyObject *>unmark, raw_level, begin)
     if not message:
         raise ValueError("malformed message: no data")
     return get_fields(begin, begin + len(message), &r, 0)
@@ -93,7 +92,7 @@ def message_decode(bytes message not None, unmark not None, int raw_level=-1):
 
 def sized_join(bytes head not None, parts not None):
     """Return `head` followed by each part, prefixed with its four-byte size."""
-    cdef writer w = writer(vel_buffer(NULL, 0, 0), <size_t>-1, False, False, False)
+    cdef writer w = writer(vel_buffer(NULL, 0, 0), <size_t>-1, False, False, False, 0)
     cdef uint32_t size
     cdef bytes part
     try:
@@ -124,6 +123,7 @@ def sized_split(bytes data not None, size_t at):
 cdef struct reader:
     PyObject *unmark
     int raw_depth
+    const uint8_t *offered  # the position at the last offer of the GIL
 
 
 cdef struct writer:
@@ -132,6 +132,7 @@ cdef struct writer:
     bint too_deep  # too deep, possibly cyclic: no further container is entered
     bint tuples  # encode tuples as markers
     bint marked  # the message contains a marker
+    size_t offered  # the size at the last offer of the GIL
 
 
 cdef inline int put_bytes(writer *w, const void *bytes, size_t size) except -1:
@@ -143,12 +144,19 @@ cdef inline int put_bytes(writer *w, const void *bytes, size_t size) except -1:
     if size:  # an empty buffer has no address
         memcpy(w.out.data + w.out.size, bytes, size)
     w.out.size += size
+    offer_gil_after(w)
     return 0
+
+
+cdef inline void offer_gil_after(writer *w) noexcept:
+    if w.out.size > w.offered + BYTES_PER_OFFER:
+        w.offered = w.out.size
+        offer_gil()
 
 
 cdef bytes written(writer *w):
     put_bytes(w, b"", 0)  # the last value may have been too large
-    return PyBytes_FromStringAndSize(<const char *>w.out.data, <Py_ssize_t>w.out.size)
+    return copied_bytes(w.out.data, w.out.size)
 
 
 cdef inline int put_count(writer *w, size_t count) except -1:
@@ -183,6 +191,7 @@ cdef int put_container(writer *w, value, mark, int depth) except -1:
         put_count(w, <size_t>len(value))
         for item in value:
             put_value(w, item, mark, depth + 1)
+            offer_gil_after(w)
     else:
         put_fields(w, value, mark, depth + 1)
     size = w.out.size - begin - 5
@@ -240,7 +249,7 @@ cdef object get_name(const char *text, size_t size):
     return name
 
 
-cdef dict get_fields(const uint8_t *p, const uint8_t *end, const reader *r, int depth):
+cdef dict get_fields(const uint8_t *p, const uint8_t *end, reader *r, int depth):
     cdef uint32_t count, number, size
     cdef dict fields = {}
     p = varint_read(p, end, &count)
@@ -271,13 +280,16 @@ cdef object get_scalar(const uint8_t *p, const uint8_t *next):
     return value
 
 
-cdef object get_value(const uint8_t **at, const uint8_t *end, const reader *r, int depth):
+cdef object get_value(const uint8_t **at, const uint8_t *end, reader *r, int depth):
     cdef const uint8_t *p = at[0]
     cdef const uint8_t *next = value_skip(p, end)
     cdef uint32_t count
     if next is NULL:
         raise ValueError("malformed message: unknown type tag or truncated value")
     at[0] = next
+    if p - r.offered > BYTES_PER_OFFER:
+        r.offered = p
+        offer_gil()
     if not TAG_LIST8 <= p[0] <= TAG_OBJECT32:
         return get_scalar(p, next)
     if depth == MESSAGE_DEPTH_MAX:
@@ -294,9 +306,6 @@ cdef object get_value(const uint8_t **at, const uint8_t *end, const reader *r, i
     while p is not NULL and count:
         items.append(get_value(&p, next, r, depth + 1))
         count -= 1
-        if count and count % ITEMS_PER_TURN == 0:
-            with nogil:
-                pass
     if p is not next:
         raise ValueError("malformed message: invalid list")
     return items

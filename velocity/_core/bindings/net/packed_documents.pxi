@@ -10,6 +10,7 @@ cdef extern from "value/renumber.h" nogil:
                                 vel_buffer *out)
 
 DEF STAMP_MAX = 1 << 62      # ns, in the year 2116; later commit timestamps must not overflow
+DEF RENUMBERED_ATTACHED = 4096  # documents that are renumbered without releasing the GIL
 DEF RECENT_DICTIONARIES = 32
 DEF RECENT_DICTIONARY_BYTES = 16384
 
@@ -23,6 +24,7 @@ def pack_documents(list documents not None):
     cdef vel_buffer records, renumbered, defined
     cdef vel_buffer *packed = &records
     cdef Document document
+    cdef size_t done = 0
     memset(&records, 0, sizeof(records))
     memset(&renumbered, 0, sizeof(renumbered))
     memset(&defined, 0, sizeof(defined))
@@ -38,17 +40,24 @@ def pack_documents(list documents not None):
             names = document._names
             if record_append(&records, document._record):
                 raise MemoryError()
+            done += 1
+            offer_gil_at(done)
         if names == NULL:
             return None
         if renumbering_pays(names, records.size):
-            names = own = records_renumber(names, records.data, records.size, &renumbered)
+            if done < RENUMBERED_ATTACHED:
+                own = records_renumber(names, records.data, records.size, &renumbered)
+            else:
+                with nogil:
+                    own = records_renumber(names, records.data, records.size, &renumbered)
+            names = own
             if own == NULL:
                 return None
             packed = &renumbered
         if names_write(names, 1, names_count(names), &defined):
             raise MemoryError()
         return (PyBytes_FromStringAndSize(<const char *>defined.data, defined.size),
-                PyBytes_FromStringAndSize(<const char *>packed.data, packed.size))
+                copied_bytes(packed.data, packed.size))
     finally:
         names_free(own)
         buffer_free(&renumbered)
@@ -85,6 +94,7 @@ def unpack_documents(bytes names not None, bytes records not None):
             raise ValueError("malformed message: invalid document")
         documents.append(document_new(shared, shared.names, at))
         at += vel_align8(record_size(at))
+        offer_gil_at(len(documents))
     return documents
 
 
@@ -142,4 +152,5 @@ def records_of(documents):
                 f"document {document.id!r} has no valid version and times. Load only documents "
                 "that were read from a database")
         records.append((document.id, document.to_dict(), version, created, modified, expires))
+        offer_gil_at(len(records))
     return records

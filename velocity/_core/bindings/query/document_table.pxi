@@ -108,6 +108,7 @@ cdef class TableIndex:
         entries = []
         for position, document in enumerate(table.values()):
             check_limits()
+            offer_gil_at(position)
             if (own := self.entries_of(document, position)) is None:
                 return
             entries += own

@@ -213,6 +213,7 @@ cdef class Evaluator:
         than `most` bytes.
         """
         cdef Document document
+        cdef size_t done = 0
         if not 0 <= number < self.join_count:
             raise IndexError(number)
         join_clear(&self.joins[number])
@@ -226,6 +227,8 @@ cdef class Evaluator:
                 join_clear(&self.joins[number])
                 return False
             check_limits()
+            done += 1
+            offer_gil_at(done)
         return True
 
     def add(self, list documents not None):
@@ -334,7 +337,7 @@ cdef class Evaluator:
         cdef vel_cell cell
         cdef uint32_t group, field
         cdef vel_growth growth = vel_growth(0, 0)
-        cdef list found = []
+        found = LongList()
         try:
             for group in range(self.p.group.keys.count):
                 result = {"_id": self.group_id(group)}
@@ -343,6 +346,7 @@ cdef class Evaluator:
                     result[self.fields[field]] = self.decoded(cell)
                 found.append(result)
                 check_growth(&growth)
+                offer_gil_at(group)
                 if group % PIPELINE_BATCH == PIPELINE_BATCH - 1:
                     check_limits()
         except ValueError as error:
@@ -420,6 +424,7 @@ cdef class Evaluator:
                 document = <Document>documents[source.value.integer]
                 results.append(self.edited(self.stored(document, wanted, replaced), edits, row))
                 self.decoded_size += document._body_size
+                offer_gil_at(row)
                 if row % PIPELINE_BATCH == PIPELINE_BATCH - 1:
                     check_limits()
                 if self.decoded_size > <size_t>OUTPUT_BYTES_MAX and self.p.expands:

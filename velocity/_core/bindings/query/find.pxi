@@ -36,6 +36,7 @@ cdef int sort_by_id(list documents) except -1:
         for i in range(count):
             if row_ids_add(&ids, i, (<Document>items[i])._record):
                 raise MemoryError()
+            offer_gil_at(i)
         check_fit(ids.size, count * ROW_IDS_SORT_BYTES)
         if buffer_reserve(&order, count * sizeof(uint32_t)):
             raise MemoryError()

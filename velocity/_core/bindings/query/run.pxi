@@ -39,6 +39,7 @@ cdef class _HeaderSort:
                 raise_status(self.collection.e, status, &error)
             if i >= skip:
                 headers.append(document_new(hold, self.collection.c.names, record))
+            offer_gil_at(i)
             if i % SORTED_CHECKED == SORTED_CHECKED - 1:
                 check_limits()
                 check_held(len(headers) * DOCUMENT_SIZE)
@@ -144,6 +145,7 @@ cdef class QueryExecutor(ColumnsBase):
             held += record_size(sort_record(order, i)) + DOCUMENT_SIZE
             check_fit(held, 0)
             documents.append(document_new(hold, self.c.names, sort_record(order, i)))
+            offer_gil_at(i - skip)
         return documents
 
     cdef int _bind(self, vel_query *q, _Sources sources, object plan, Filter filter) except -1:

@@ -77,6 +77,7 @@ cdef class _Selection:
         for i in range(len(documents)):
             document = documents[i]
             documents[i] = self.part(collection, (<Document?>document)._record)
+            offer_gil_at(i)
         return 0
 
 

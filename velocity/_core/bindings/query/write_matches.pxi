@@ -283,6 +283,7 @@ def add_stamps(dict stamps not None, list documents not None):
     cdef Document document
     for document in documents:
         stamps[document.id] = record_stamp(document._record)
+        offer_gil_at(len(stamps))
 
 
 cdef inline bint can_write_few(QueryBase c) noexcept:

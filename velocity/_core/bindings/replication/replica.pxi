@@ -8,6 +8,11 @@ cdef extern from "write/replica.h" nogil:
     void engine_set_applier(vel_engine *e, bint applying)
     void engine_set_clock(vel_engine *e, int64_t now)
 
+cdef extern from "db/collection.h" nogil:
+    ctypedef struct tracked_collection "vel_collection":
+        bint tracked
+        uint64_t checksum
+
 cdef extern from "write/soft_limit.h" nogil:
     vel_status soft_limit_check(vel_engine *e, uint64_t size, bint headroom, bint nonblock)
 
@@ -39,6 +44,13 @@ def documents_checksum(Engine engine not None):
     """Return the checksum of the tracked collections. Call it on the applying thread."""
     engine._check()
     return replica_checksum(engine.e)
+
+
+def collection_checksum(CollectionBase collection not None):
+    """Return a collection's checksum, or None if it is not tracked. Call it between two batches."""
+    collection._check()
+    cdef tracked_collection *c = <tracked_collection *>collection.c
+    return c.checksum & <uint64_t>INT64_MAX if c.tracked else None
 
 
 def catalog_version(Engine engine not None):

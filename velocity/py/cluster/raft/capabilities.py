@@ -45,4 +45,5 @@ TRANSACTION_QUERIES = Capability(3)
 EFFECT_RUNS = Capability(3)  # effects name their collection once for consecutive writes
 SCOPED_PAUSES = Capability(3)  # a pause names its collections
 
+CHECKSUM_CONDITIONS = Capability(4)  # effects can require that a collection is unchanged
 CURRENT_QUEUE_RULES = Capability(4)  # earlier entries are applied with the rules of 0.3.0

@@ -10,6 +10,7 @@ from operator import attrgetter
 from typing import Any
 
 from velocity._core.document import Document
+from velocity._core.engine import collection_checksum, set_fixed_time, track_checksum
 from velocity._core.errors import ConsistencyError
 from velocity.py.api.attempts import Attempts
 from velocity.py.api.collection import Collection
@@ -19,7 +20,8 @@ from velocity.py.language.arguments import Sort
 from velocity.py.language.conditions import has_document_operator
 from velocity.py.language.id_field import ID, names_id
 from velocity.py.storage.id_lookup import plan_by_id
-from velocity.py.values.clock import is_applying
+from velocity.py.values.clock import applied_time, is_applying
+from velocity.py.values.sorting import in_order
 
 
 def replicated_output() -> ConsistencyError:
@@ -51,6 +53,15 @@ class ReplicaCollection(EmbeddedCollection):
         self, others: Iterable[str] = (), idles: bool = False
     ) -> AbstractContextManager[Collection]:
         return nullcontext(self) if is_applying() else super()._one_state(others, idles)
+
+    def checksum(self) -> int | None:
+        """Return that of the documents, also of the expired ones. Call it while applying."""
+        set_fixed_time(1)  # before every expiry
+        try:
+            track_checksum(self)
+        finally:
+            set_fixed_time(applied_time())
+        return collection_checksum(self)
 
     def any_matches(
         self, filter: Mapping[str, Any], order: Sort, limit: int | None
@@ -85,7 +96,7 @@ class ReplicaCollection(EmbeddedCollection):
             return found[skip:][:limit], keys, examined, plan
         if not order and limit is None:  # faster than a sorted query
             found, keys, examined, plan = super()._query(filter, None, (), 0, None)
-            return sorted(found, key=attrgetter("id"))[skip:], keys, examined, plan
+            return in_order(found, attrgetter("id"))[skip:], keys, examined, plan
         if all(path != ID for path, _ in order):
             order = (*order, (ID, 1))
         return super()._query(filter, order, order, skip, limit)

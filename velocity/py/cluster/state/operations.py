@@ -51,7 +51,8 @@ Named = list[Any]  # the name and the number of a collection
 # that key count.
 Search = tuple[Named, Mapping[str, Any], Sort, bytes]
 # A collection, a deterministic filter or the two bounds of a scan, and a number of documents.
-Count = tuple[Named, Mapping[str, Any] | list[Any], int]
+# Or a collection, None, and its checksum.
+Count = tuple[Named, Mapping[str, Any] | list[Any] | None, int]
 RECURSION_LIMIT = 1000  # Python's default, which suffices for any value that can be stored
 
 # These depend on the disk, the memory, the threads, the installation or the warning filters.
@@ -212,7 +213,10 @@ class Operations:
     def _check_count(self, count: Count) -> None:
         named, what, expected = count
         collection = self._collection(named)
-        if isinstance(what, list):
+        found: int | None
+        if what is None:
+            found = collection.checksum()
+        elif isinstance(what, list):
             found = sum(1 for _ in self._db._backend.scan(collection, what[0], what[1], ids=True))
         else:
             found = collection.count(what)

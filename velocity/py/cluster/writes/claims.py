@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 import threading
+import time
 from collections.abc import Mapping
 from typing import Any
 
@@ -17,6 +18,7 @@ from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.state.closed import is_deterministic_filter, is_deterministic_update
 from velocity.py.cluster.state.operations import CLAIM
 from velocity.py.cluster.writes.contention import contended
+from velocity.py.cluster.writes.long_searches import LongSearchError, is_long_claim
 from velocity.py.cluster.writes.proposer import Proposer, named
 from velocity.py.language.arguments import sort_of
 from velocity.py.rpc.session import handle_of
@@ -64,7 +66,10 @@ class Claims:
         return_new: bool = False,
         ttl: Any = None,
     ) -> Document | None:
-        """Update the first match, or delete it if `update` is None. Requires: `accepts`."""
+        """Update the first match, or delete it if `update` is None. Requires: `accepts`.
+
+        Raises LongSearchError if the search for it would delay the log.
+        """
         proposer, order = self._proposer, sort_of(sort)
         deadline = steady_clock() + proposer.timeout
         while True:
@@ -100,9 +105,17 @@ class Claims:
     ) -> list[Document]:
         in_flight = len(self._reserved.get(collection._number, ()))
         limit = min(int(self._window * (in_flight + 1)), MATCHES_MAX)
-        return self._proposer.node.replica.reading(
+        began = time.thread_time()
+        matches: list[Document] = self._proposer.node.replica.reading(
             lambda db: handle_of(db, *named(collection)).find(filter, sort, limit).documents
         )
+        seconds, order = time.thread_time() - began, sort_of(sort)
+        is_exhaustive = bool(order) or len(matches) < limit
+        if matches and is_long_claim(
+            self._proposer, collection, filter, order, seconds, is_exhaustive
+        ):
+            raise LongSearchError
+        return matches
 
     def _reserve(self, number: int, matches: list[Document]) -> list[str]:
         """Return the first match that no claim of this node is trying, then the spares."""

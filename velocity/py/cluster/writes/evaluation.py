@@ -6,9 +6,10 @@ each batch to the Raft log. If a condition of the batch fails, that implementati
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
-from contextlib import AbstractContextManager, nullcontext
-from typing import Any
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext, suppress
+from functools import partial
+from typing import Any, TypeVar
 
 from velocity._core.document import Document
 from velocity._core.errors import ConflictError, NotFoundError, SchemaError, UnavailableError
@@ -16,6 +17,7 @@ from velocity._core.limits import Meter
 from velocity.py.api import filtered_writes
 from velocity.py.api.backend import SEARCH_CONDITIONS, Admin, Capabilities, Op
 from velocity.py.api.collection import Collection, Filter, Objects
+from velocity.py.api.database import VelocityDB
 from velocity.py.api.dry_run import validate_ops
 from velocity.py.api.handles import CollectionHandle
 from velocity.py.api.methods import METHODS, Call, Method
@@ -28,6 +30,12 @@ from velocity.py.cluster.state.closed import deterministic_part
 from velocity.py.cluster.state.operations import WRITE_MATCHES, Count, Effects, Search
 from velocity.py.cluster.writes.claims import Claims
 from velocity.py.cluster.writes.contention import Attempts
+from velocity.py.cluster.writes.long_searches import (
+    WRITES_MAX,
+    LongSearchError,
+    LongSearches,
+    is_long_search,
+)
 from velocity.py.cluster.writes.proposer import Proposer, named
 from velocity.py.config.settings import Config
 from velocity.py.embedded.backend import engine_of
@@ -43,6 +51,8 @@ from velocity.py.rpc.session import Session, handle_of
 from velocity.py.wire.frames import MESSAGE_MAX
 from velocity.py.wire.native_types import is_native_number
 from velocity.py.wire.values import call_encoder, encoded
+
+T = TypeVar("T")
 
 APPLY_TIME = 50e-6  # seconds beyond `timeout` that a call waits for each document that it writes
 
@@ -73,6 +83,7 @@ class EffectsBackend(RpcBackend):
         self._since: int | None = None  # the replica's time when the current attempt began
         self._forget_searches()
         self._applied = False
+        self._long_searches = LongSearches(proposer)
 
     @property
     def config(self) -> Config:
@@ -109,10 +120,20 @@ class EffectsBackend(RpcBackend):
             replica = self.proposer.node.replica
             self._since = replica.reading(lambda db: db[REPLICA_META][APPLIED]["clock"])
             self._forget_searches()
+            self._long_searches.begin_attempt()
 
     def _forget_searches(self) -> None:
         self._searches: list[Search] = []
         self._counts: list[Count] = []
+
+    def _read(self, collection: Collection | None, function: Callable[[VelocityDB], T]) -> T:
+        read = partial(self.proposer.node.replica.reading, function)
+        return read() if collection is None else self._long_searches.read(collection, read)
+
+    def _require_unchanged(self, checksum: Count) -> None:
+        """Replace the conditions on a collection by one on its checksum."""
+        self._searches = [each for each in self._searches if each[0] != checksum[0]]
+        self._counts = [each for each in self._counts if each[0] != checksum[0]] + [checksum]
 
     def send(
         self,
@@ -127,7 +148,7 @@ class EffectsBackend(RpcBackend):
         target = None if collection is None else (collection.name, collection._number)
         call = WireCall(method, target, [*args], {})
         try:
-            return self.proposer.node.replica.reading(lambda db: execute(db, call, Session()))
+            return self._read(collection, lambda db: execute(db, call, Session()))
         except UnavailableError:
             if self._applied:  # the call is only reading its result
                 raise self.proposer.node.unavailable("unknown") from None
@@ -148,10 +169,11 @@ class EffectsBackend(RpcBackend):
     ) -> list[Document]:
         if self.guards_searches and not sort and not skip:  # an empty batch would carry no guard
             self._begin_attempt()
-            found = self.proposer.node.replica.reading(
+            found = self._read(
+                collection,
                 lambda db: find_unless_none(
                     direct(handle_of(db, *named(collection))), filter, limit
-                )
+                ),
             )
         else:
             found = super().find(collection, filter, sort, skip, limit)
@@ -166,6 +188,10 @@ class EffectsBackend(RpcBackend):
         given = [self._storable(op) for op in ops]
         kept = [op for op in given if op[0] not in SEARCH_CONDITIONS]
         try:
+            if (kept or self.validates_reads) and not self._applied:
+                writes = sum(op[0] != "check" for op in kept)
+                for checksum in self._long_searches.checksums(self._searches, self._counts, writes):
+                    self._require_unchanged(checksum)
             with extended(len(kept) * APPLY_TIME):
                 reply = self._propose(kept) if kept or self.validates_reads else []
         except ConflictError:
@@ -183,6 +209,8 @@ class EffectsBackend(RpcBackend):
         are deterministic. Returns None if the call must be evaluated here after all."""
         count = self.count(collection, filter)
         hold_matches(count)
+        if 0 < count <= WRITES_MAX and is_long_search(self.proposer, collection, filter):
+            return None
         head = {"method": WRITE_MATCHES, "collections": [collection.name]}
         try:
             message = call_encoder(head, None, CALL_MAX)((named(collection), filter, update), {})
@@ -289,17 +317,19 @@ class EffectsCollection(CollectionHandle):
         if isinstance(changes, dict):
             changes = self._converted(changes)
         if changes is not None and claims.accepts(self, filter, changes, array_filters, ttl):
-            document = claims.claim(self, filter, sort, changes, return_new, ttl)
-            if document is not None:
-                return document
-            if not upsert:
-                filtered_writes.CompiledUpdate(self, changes, filter, None).change()  # validates it
-                return None
+            with suppress(LongSearchError):
+                document = claims.claim(self, filter, sort, changes, return_new, ttl)
+                if document is not None:
+                    return document
+                if not upsert:  # an invalid update is reported even without a match
+                    filtered_writes.CompiledUpdate(self, changes, filter, None).change()
+                    return None
         return super()._claim(filter, changes, sort, upsert, return_new, ttl, array_filters)
 
     def _take(self, filter: Mapping[str, Any], sort: Any) -> Document | None:
         if self._backend.claims.accepts(self, filter):
-            return self._backend.claims.claim(self, filter, sort, None)
+            with suppress(LongSearchError):
+                return self._backend.claims.claim(self, filter, sort, None)
         return super()._take(filter, sort)
 
     def _update_where(

@@ -15,6 +15,7 @@ from velocity.py.api.backend import Op
 from velocity.py.api.collection import Collection
 from velocity.py.cluster.state.claims import key_of
 from velocity.py.cluster.state.closed import deterministic_part, is_deterministic_filter
+from velocity.py.cluster.state.operations import Count
 from velocity.py.cluster.writes.evaluation import EffectsBackend
 from velocity.py.cluster.writes.proposer import named
 from velocity.py.language.arguments import sort_of
@@ -28,6 +29,10 @@ class CommitBackend(EffectsBackend):
     def _forget_searches(self) -> None:
         super()._forget_searches()
         self._checks: list[Op] = []
+
+    def _require_unchanged(self, checksum: Count) -> None:
+        super()._require_unchanged(checksum)
+        self._checks = [op for op in self._checks if named(op[1]) != checksum[0]]
 
     def _require(self, collection: Collection, documents: Sequence[Document]) -> None:
         self._checks += [("check", collection, it.id, None, None, it._stamp) for it in documents]

@@ -14,6 +14,7 @@ from typing import Any
 from velocity._core.document import KEY_CLASSES, order_key
 from velocity._core.engine import AFTER
 from velocity.py.language.conditions import Bound
+from velocity.py.values.sorting import in_order
 
 Range = tuple[bytes, bytes]  # inclusive start, exclusive end
 
@@ -53,7 +54,7 @@ def range_of(
 def disjoint(ranges: Iterable[Range]) -> list[Range]:
     """Sort ranges, and combine those that overlap."""
     found: list[Range] = []
-    for begin, end in sorted(ranges):
+    for begin, end in in_order(ranges):
         if found and begin < found[-1][1]:
             found[-1] = found[-1][0], max(end, found[-1][1])
         else:

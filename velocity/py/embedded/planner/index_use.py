@@ -23,6 +23,7 @@ from velocity._core.engine import AFTER, MERGED_MAX, RANGES_MAX, IdIndex, Index
 from velocity.py.embedded.planner.index_bounds import Range, disjoint, range_of, value_key
 from velocity.py.language.conditions import Conditions, Limits
 from velocity.py.language.id_field import ID
+from velocity.py.values.sorting import in_order
 
 ALL_FIELDS = 0xFFFFFFFF  # the bits of multikey_fields that represent fields
 
@@ -107,7 +108,7 @@ def _ranges_of(
             break
         exact = limits.exact
         if limits.equal is not None:
-            keys = sorted({value_key(value, direction) for value in limits.equal})
+            keys = in_order({value_key(value, direction) for value in limits.equal})
             if min(len(heads), len(keys)) > 1 and len(heads) * len(keys) > RANGES_MAX:
                 break
             if "." in path and has_lists and None in limits.equal:
@@ -132,7 +133,7 @@ def _ranges_of(
             break
     if tail is None:
         return use, []
-    heads.sort()
+    heads = in_order(heads)
     use.ranges = [(head + tail[0], head + tail[1]) for head, _ in heads]
     return use, [prefix for _, prefix in heads]
 

@@ -6,13 +6,14 @@ from collections.abc import Collection, Iterable, Iterator
 from math import inf
 from typing import Any, Protocol, TypeVar
 
-from velocity._core.limits import checked, held, size_of
+from velocity._core.limits import LongList, checked, held, release, size_of
 from velocity.py.language.aggregate.registry import Database
 from velocity.py.language.expressions.values import MISSING, Fields, leaves
 from velocity.py.language.id_field import ID
 from velocity.py.language.operators.paths import list_position
 from velocity.py.values.native import has_native
 from velocity.py.values.ordering import order_key
+from velocity.py.values.sorting import in_order
 
 INDEX_LOOKUP_COST = 20  # one index lookup costs as much as scanning this many documents
 KEY_BYTES = 180  # of a key in a hash table, in addition to its length
@@ -154,8 +155,11 @@ class _HashTable:
 
     def __init__(self, keys: Keys) -> None:
         self._keys = keys
-        self._documents: list[Fields] = []
+        self._documents: list[Fields] = LongList()
         self._positions: dict[Key, list[int]] = {}
+
+    def __del__(self) -> None:
+        release(self._positions)
 
     def fill(self, documents: Iterable[Fields], memory: float) -> bool:
         """Add documents until the table exceeds `memory`. Return whether all of them fit."""
@@ -179,7 +183,7 @@ class _HashTable:
     def matches(self, keys: Iterable[Key] | None) -> list[Fields]:
         if keys is None:
             return self._documents
-        positions = sorted({at for key in keys for at in self._positions.get(key, ())})
+        positions = in_order({at for key in keys for at in self._positions.get(key, ())})
         return [self._documents[at] for at in positions]
 
 

@@ -8,7 +8,7 @@ from datetime import date
 from itertools import islice
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from velocity._core.limits import Meter, held
+from velocity._core.limits import LongList, Meter, held, release
 from velocity.py.language.aggregate.registry import Context, Stage, stage
 from velocity.py.language.aggregate.series import check_series, rounded
 from velocity.py.language.aggregate.stages import checked_count
@@ -25,6 +25,7 @@ from velocity.py.language.expressions.values import (
 )
 from velocity.py.runtime.deferred import Deferred
 from velocity.py.values.native import is_naive
+from velocity.py.values.sorting import in_order
 
 if TYPE_CHECKING:
     from velocity.py.language.aggregate import spooling
@@ -102,17 +103,20 @@ class Group:
         key_of, scope = self.key, self._scope
         groups: dict[bytes, tuple[Any, list[State]]] = {}
         accumulators = GroupAccumulators(self.fields, scope)
-        for document in documents:
-            id = key_of(document, scope)
-            if id is MISSING:
-                id = None
-            key = value_key(id)
-            group = groups.get(key)
-            if group is None:
-                group = groups[key] = id, accumulators.begin(id)
-            accumulators.add(group[1], document)
-        for id, states in groups.values():
-            yield accumulators.result(id, states)
+        try:
+            for document in documents:
+                id = key_of(document, scope)
+                if id is MISSING:
+                    id = None
+                key = value_key(id)
+                group = groups.get(key)
+                if group is None:
+                    group = groups[key] = id, accumulators.begin(id)
+                accumulators.add(group[1], document)
+            for id, states in groups.values():
+                yield accumulators.result(id, states)
+        finally:
+            release(groups)
 
 
 @stage("$sortByCount", "expression")
@@ -125,7 +129,7 @@ class SortByCount:
         self.group = Group(context, {"_id": spec, "count": {"$sum": 1}})
 
     def result(self, groups: Iterable[Fields]) -> list[Fields]:
-        return sorted(groups, key=lambda each: -each["count"])
+        return in_order(groups, lambda each: -each["count"])
 
     def __call__(self, documents: Iterable[Fields]) -> list[Fields]:
         return self.result(self.group(documents))
@@ -203,7 +207,7 @@ def _bucket_auto(context: Context, spec: Any) -> Stage:
         found = spooling.sorted_rows(
             pairs, lambda pair: value_key(pair[0]), None, context.workspace
         )
-        values, rest = list(held(value for value, _ in found)), iter(found)
+        values, rest = LongList(held(value for value, _ in found)), iter(found)
         if series is not None and not all(is_numeric(value) and value >= 0 for value in values):
             inner.fail("all groupBy values must be non-negative numbers")
         accumulators = GroupAccumulators(fields, context.scope)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import QueryError
 from velocity._core.filter import Filter
-from velocity._core.limits import checked, fill, held
+from velocity._core.limits import LongList, checked, fill, held_list
 from velocity.py.language.aggregate.equality_join import EqualityJoin, FieldKeys, Key, foreign_keys
 from velocity.py.language.aggregate.expression_join import ExpressionKeys, equalities_of
 from velocity.py.language.aggregate.registry import (
@@ -59,7 +59,7 @@ def _facet(context: Context, spec: Any) -> Stage:
     def facet(documents: Iterable[Fields]) -> Iterator[Fields]:
         everything = spooling.spooled(documents, context.workspace)
         yield {
-            name: list(held(run_stages(stages, everything))) for name, stages in pipelines.items()
+            name: held_list(run_stages(stages, everything)) for name, stages in pipelines.items()
         }
 
     return facet
@@ -152,7 +152,7 @@ class Lookup:
         first = next(rest, None)
         if first is not None:  # without input, the other collection is not read
             for document, matches in checked(self._joined(chain([first], rest))):
-                for some in _singly(matches) if self._is_unwound else [list(held(matches))]:
+                for some in _singly(matches) if self._is_unwound else [held_list(matches)]:
                     yield with_value(document, self._as, some)
 
     def _joined(self, documents: Iterable[Fields]) -> Joined:
@@ -179,7 +179,7 @@ class Lookup:
         kept = (
             spooling.spooled(found, self._database.workspace)
             if self._is_unwound
-            else list(held(found))
+            else held_list(found)
         )
         return zip(documents, repeat(kept))
 
@@ -198,7 +198,7 @@ class Lookup:
         """Pair each document and its variables with the foreign documents that may match."""
         database, name = self._database, self._name
         if not self._equalities:
-            everything: list[Fields] = []
+            everything: list[Fields] = LongList()
             if fill(everything, database.documents(name, []), database.workspace.memory):
                 return zip(rows, repeat(everything))
             return ((row, database.documents(name, [])) for row in rows)
@@ -271,7 +271,7 @@ class GraphLookup:
                 looks_up = self._database.workspace.memory != inf
                 keys = _GraphKeys(self._to, self._matches)
                 join = EqualityJoin(self._database, self._name, keys, looks_up)
-            yield with_value(document, self._as, list(held(self._reached(document, join))))
+            yield with_value(document, self._as, held_list(self._reached(document, join)))
 
     def _reached(self, document: Fields, join: EqualityJoin) -> Iterator[Fields]:
         """Yield the matches by depth, and those of one depth in id order."""

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Mapping
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, Protocol
 
-from velocity._core.limits import checked, held
+from velocity._core.limits import LongList, checked, held
 from velocity.py.language.expressions.compiler import Compiler
 from velocity.py.language.expressions.registry import Expression
 from velocity.py.language.expressions.values import Fields, fail
@@ -209,6 +209,6 @@ def _check_position(context: Context, name: str, position: int, count: int) -> N
 def run_stages(stages: Iterable[Stage], documents: Iterable[Fields]) -> Iterable[Fields]:
     for number, each in enumerate(stages, 1):
         if number % STREAMED_MAX == 0:
-            documents = list(held(documents))
+            documents = LongList(held(documents))
         documents = each(checked(documents))
     return documents

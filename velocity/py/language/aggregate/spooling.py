@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Iterable, Sequence
-from itertools import chain
+from itertools import chain, islice
 from math import inf
 from operator import itemgetter
 from typing import TypeVar
 
-from velocity._core.limits import checked, fill, size_of
+from velocity._core.limits import LongList, checked, fill, size_of
 from velocity.py.language.expressions.sort import sorted_first
 from velocity.py.language.workspace import Workspace
+from velocity.py.values.sorting import in_order
 
 T = TypeVar("T")
 
@@ -24,7 +25,7 @@ _key_of, _row_of, _size_of, _pair_of = itemgetter(0), itemgetter(1), itemgetter(
 
 def spooled(rows: Iterable[T], workspace: Workspace) -> Sequence[T]:
     """Read all rows, so that they can be read again."""
-    kept: list[T] = []
+    kept: list[T] = LongList()
     rest = iter(rows)
     if fill(kept, rest, workspace.memory if workspace.may_spill else inf):
         return kept
@@ -41,7 +42,7 @@ def sorted_rows(
         return sorted_first(rows, key, limit)
     if limit is not None:
         return _first_rows(rows, key, min(limit, sys.maxsize), workspace.memory)
-    kept: list[T] = []
+    kept: list[T] = LongList()
     rest = iter(rows)
     if fill(kept, rest, workspace.memory * _ROWS_SHARE):
         return sorted_first(kept, key, None)
@@ -57,7 +58,7 @@ def _spilled(pairs: Iterable[tuple[bytes, T]], wanted: int) -> Iterable[T]:
 def _first_rows(
     rows: Iterable[T], key: Callable[[T], bytes], wanted: int, memory: float
 ) -> Iterable[T]:
-    entries: list[tuple[bytes, T, int]] = []  # key, row and size
+    entries: list[tuple[bytes, T, int]] = LongList()  # key, row and size
     cutoff: bytes | None = None  # `wanted` rows have this key or a lower one
     total, rest = 0, iter(checked(rows))
     for row in rest:
@@ -69,11 +70,13 @@ def _first_rows(
         total += size
         is_full = total > memory
         if len(entries) > (wanted if is_full else 2 * wanted + _TRIM_SLACK):
-            entries.sort(key=_key_of)
-            del entries[wanted:]
+            entries = _lowest(entries, wanted)
             cutoff, total = entries[-1][0], sum(map(_size_of, entries))
         if is_full and total > memory / 2:  # it would have to be trimmed too often
             pairs = chain(map(_pair_of, entries), ((key(each), each) for each in rest))
             return _spilled(pairs, wanted)
-    entries.sort(key=_key_of)
-    return list(map(_row_of, entries[:wanted]))
+    return LongList(map(_row_of, checked(_lowest(entries, wanted))))
+
+
+def _lowest(entries: list[tuple[bytes, T, int]], wanted: int) -> list[tuple[bytes, T, int]]:
+    return LongList(islice(in_order(entries, _key_of), wanted))

@@ -7,7 +7,7 @@ from itertools import groupby
 from operator import itemgetter
 from typing import Any
 
-from velocity._core.limits import Meter, checked
+from velocity._core.limits import LongList, Meter, checked
 from velocity.py.language.aggregate.registry import Context, Stage, stage
 from velocity.py.language.aggregate.spooling import sorted_rows, spooled
 from velocity.py.language.aggregate.window_bounds import Bounds, checked_output, read_window
@@ -50,8 +50,8 @@ class _Partitions:
         if isinstance(rows, list):
             workspace = UNBOUNDED  # each partition fits, too
         for _, part in groupby(rows, itemgetter(1)):
-            values: list[Any] = []
-            keys: list[bytes] = []
+            values: list[Any] = LongList()
+            keys: list[bytes] = LongList()
             yield Partition(spooled(self._noting(part, values, keys), workspace), values, keys)
 
     def _row(self, document: Fields) -> _Row:

@@ -6,10 +6,11 @@ import heapq
 import sys
 from collections.abc import Callable, Iterable
 from itertools import chain, islice, repeat
+from operator import itemgetter
 from typing import Any, TypeVar
 
 from velocity._core.document import EMPTY_LIST_KEY
-from velocity._core.limits import Growth, check, held, is_bounded
+from velocity._core.limits import Growth, LongList, check, held, is_bounded
 from velocity.py.language.expressions.values import (
     MISSING,
     Fields,
@@ -19,6 +20,7 @@ from velocity.py.language.expressions.values import (
     leaves,
 )
 from velocity.py.values.ordering import as_integer, is_integer, order_key
+from velocity.py.values.sorting import BLOCK, in_order
 
 T = TypeVar("T")
 
@@ -71,7 +73,18 @@ def sorted_first(items: Iterable[T], key: Callable[[T], bytes], limit: int | Non
 
         rest = iter(items)
         items = chain(held(islice(rest, limit and min(limit, sys.maxsize))), rest)
-    return sorted(items, key=key_of) if limit is None else heapq.nsmallest(limit, items, key=key_of)
+    if limit is not None and limit < BLOCK:
+        return heapq.nsmallest(limit, items, key=key_of)
+    return in_order(items, key_of) if limit is None else _first(items, key_of, limit)
+
+
+def _first(items: Iterable[T], key: Callable[[T], bytes], limit: int) -> list[T]:
+    """Like `heapq.nsmallest`, which would end with one long sort."""
+    pairs, most = ((key(item), item) for item in items), min(limit, sys.maxsize)
+    best: list[tuple[bytes, T]] = []
+    while more := LongList(islice(pairs, most)):
+        best = LongList(islice(in_order(chain(best, more), itemgetter(0)), most))
+    return LongList(item for _, item in best)
 
 
 def sort_key(document: Fields, order: Order) -> bytes:

@@ -14,6 +14,7 @@ from velocity.py.language.expressions.values import (
     kind_of,
     value_key,
 )
+from velocity.py.values.sorting import in_order
 
 
 class State(Protocol):
@@ -163,7 +164,7 @@ class TopN:
             self._cutoff = self._found[0 if self._reverse else -1][0]
 
     def _best(self) -> list[tuple[Any, Any]]:
-        ordered = sorted(self._found, key=itemgetter(0))
+        ordered = in_order(self._found, itemgetter(0))
         return ordered[-self._count :] if self._reverse else ordered[: self._count]
 
     def result(self) -> list[Any]:

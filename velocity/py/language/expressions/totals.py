@@ -13,6 +13,7 @@ from typing import Any
 from velocity.py.language.decimal_math import calculate, interpolated
 from velocity.py.values.decimals import CONTEXT, EXACT, to_decimal
 from velocity.py.values.ordering import INT_MAX, INT_MIN, is_number, order_key
+from velocity.py.values.sorting import in_order
 
 
 class _Total:
@@ -181,7 +182,7 @@ class Percentiles:
             self._numbers.append(value)
 
     def result(self) -> list[Any]:
-        numbers = sorted(self._numbers, key=order_key if self._has_decimal else None)
+        numbers = in_order(self._numbers, order_key if self._has_decimal else None)
         return [self._at(numbers, quantile) if numbers else None for quantile in self._quantiles]
 
     def _at(self, numbers: list[Any], quantile: float) -> Any:
