@@ -7,7 +7,7 @@
 keep_going=true
 export PYTEST_ADDOPTS=--durations=20
 stages=(
-    debug releases cluster procedures upgrade crash conformance conditions growth container
+    debug releases cluster procedures upgrade crash conformance conditions growth stalls container
     replicated mongodb mongodb_shared asan tsan oldest freethreaded
 )
 
@@ -28,7 +28,7 @@ stage_debug() {
     run make .venv/.dev
     run tools/install-debian.sh fish libssl-dev zsh
     run "${programs[@]}" tools/test-build.sh debug -q --modes=rest "$(sample 4)" \
-        --ignore=tests/{cluster,conditions,container,crash,growth,procedures,releases} "$no_differential" \
+        --ignore=tests/{cluster,conditions,container,crash,growth,procedures,releases,stalls} "$no_differential" \
         --ignore=tests/unit/test_{build,stages}.py
 }
 
@@ -73,6 +73,13 @@ stage_conditions() {
 stage_growth() {
     prepare
     suite tests/growth
+}
+
+# Every method from a client, then a sample of the other forms. Each process would fill its own node.
+stage_stalls() {
+    prepare
+    suite -n 0 tests/stalls/test_client_calls.py
+    suite -n 0 tests/stalls/test_other_callers.py "$(sample 4)"
 }
 
 # One process, because each would create the database of 1 GB.
