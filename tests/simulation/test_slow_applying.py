@@ -56,10 +56,11 @@ def test_the_log_is_retained_while_a_snapshot_is_created(stage):
     away, machine = outrun(stage), stage.sites["n1"].machine
     create, ready_at, begun = machine.snapshot, stage.now + 5, []
 
-    def create_slowly(first):
-        if not begun or begun[-1].at[0] < first:
-            begun.append(create(first))
-        return begun[-1] if stage.now > ready_at else None
+    def create_slowly(streamed):
+        begun.append(snapshot := create(streamed))
+        chunk = snapshot.chunk
+        snapshot.chunk = lambda part: chunk(part) if stage.now > ready_at else None
+        return snapshot
 
     machine.snapshot = create_slowly
     write(stage, 110, compact=True)

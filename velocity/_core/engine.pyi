@@ -882,6 +882,9 @@ def has_expired(engine: Engine) -> bool:
 def remove_expired(engine: Engine) -> None:
     """Remove the documents that have expired at the current, possibly fixed, time."""
 
+def use_portable_sizes(on: bool) -> None:
+    """Set whether the log entries that this thread applies are limited by their portable sizes."""
+
 def set_applying(engine: Engine, applying: bool) -> None:
     """Allow this thread, and no other, to change a replica, or allow none."""
 
@@ -1222,6 +1225,25 @@ class PreparedClaim:
         only: dict[str, Any] | None = None,
     ) -> None: ...
     def take(self, values: tuple[Any, ...]) -> Any: ...
+
+def stream_backup(engine: Engine, write: Callable[[bytes], object], follows_feed: bool) -> bool:
+    """Call `write` with the header and each block of a full backup, for a BackupStreamReader.
+
+    It reads an engine snapshot, unless it `follows_feed` from the start. Returns False if that
+    snapshot was revoked or writers outran the feed. An exception from `write` ends it.
+    """
+
+@final
+class BackupStreamReader:
+    """Validates and loads the blocks of `stream_backup`. Raises CorruptionError."""
+    def __init__(self, header: bytes, path: str) -> None: ...
+    @property
+    def totals(self) -> tuple[int, int] | None:
+        """After the last block, the numbers of collections and of documents."""
+    def load(
+        self, block: bytes, collections: dict[int, CollectionBase]
+    ) -> tuple[int, str, int, bytes] | None:
+        """Load the next block, or return the number, name, level and metadata that it declares."""
 
 def write_backup(
     engine: Engine,

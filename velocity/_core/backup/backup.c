@@ -56,6 +56,45 @@ static vel_status source_add(vel_backup *b, vel_collection *c, uint64_t scanned)
     return VEL_OK;
 }
 
+/* Requires commit_lock. */
+static vel_status copy_catalog(vel_backup *b) {
+    engine_requires_lock(b->e);
+    vel_engine *e = b->e;
+    vel_status status = VEL_OK;
+    vel_buffer *out = &b->catalog;
+    out->size = b->out.end.documents = 0;
+    for (uint32_t i = 0; i < e->alive_count && !status; i++) {
+        const vel_collection *c = e->alive[i];
+        bool is_copy = collection_is_copy(c);  /* a replica's snapshot must keep its id */
+        if (collection_dropped(c) || (is_copy && !e->options.replica)) continue;
+        backup_collection x = {(const uint8_t *)c->name, c->metadata, c->name_size,
+                               c->metadata_size, collection_count(c), c->level};
+        size_t at = out->size;
+        if ((status = buffer_reserve(out, 8))) break;
+        out->size += 8;
+        status = backup_collection_write(&x, out);
+        store_u32(out->data + at, (uint32_t)(out->size - at - 8));
+        store_u32(out->data + at + 4, c->id);
+        if (!is_copy) b->out.end.documents += x.documents;
+    }
+    return status;
+}
+
+/* In a stream, declare the new collections of b->catalog. */
+static vel_status declare_collections(vel_backup *b) {
+    const vel_buffer *catalog = &b->catalog;
+    vel_status status = VEL_OK;
+    if (!b->out.sink) return VEL_OK;
+    for (size_t at = 0; at < catalog->size && !status; at += 8 + load_u32(catalog->data + at)) {
+        const uint8_t *c = catalog->data + at;
+        uint32_t id = load_u32(c + 4);
+        if (id < b->undeclared) continue;
+        b->undeclared = id + 1;
+        status = backup_out_block(&b->out, BACKUP_COLLECTION, id, c + 8, load_u32(c));
+    }
+    return status;
+}
+
 /* Find or add the source for a change. *out is NULL if the collection was dropped. */
 static vel_status source_find(vel_backup *b, uint32_t id, backup_source **out) {
     size_t at = source_index(b, id);
@@ -66,7 +105,9 @@ static vel_status source_find(vel_backup *b, uint32_t id, backup_source **out) {
         vel_collection *c = catalog_by_id(b->e, id);
         if (c && collection_dropped(c)) c = NULL;
         if (c) status = source_add(b, c, TABLE_TAGS);
+        if (c && !status && b->out.sink && b->last == UINT64_MAX) status = copy_catalog(b);
         commit_lock_release(&b->e->commit_lock);
+        if (c && !status) status = declare_collections(b);
         if (!c || status) return status;
     }
     *out = &b->sources[at];
@@ -173,30 +214,13 @@ static vel_status scan_source(vel_backup *b, size_t at, vel_view *view) {
 /* --- finishing -------------------------------------------------------------------------------- */
 
 /* Fix the last batch of the backup, and copy the catalog. Requires commit_lock. */
-static vel_status copy_catalog(vel_backup *b) {
+static vel_status fix_end(vel_backup *b) {
     engine_requires_lock(b->e);
     vel_engine *e = b->e;
-    vel_status status = VEL_OK;
-    vel_buffer *out = &b->catalog;
-    out->size = b->out.end.documents = 0;
     b->last = e->log.seq;
     b->out.end.last_stamp = e->stamps.last;
     if (!e->options.read_only) b->out.end.address = log_end_address(&e->log);
-    for (uint32_t i = 0; i < e->alive_count && !status; i++) {
-        const vel_collection *c = e->alive[i];
-        bool is_copy = collection_is_copy(c);  /* a replica's snapshot must keep its id */
-        if (collection_dropped(c) || (is_copy && !e->options.replica)) continue;
-        backup_collection x = {(const uint8_t *)c->name, c->metadata, c->name_size,
-                               c->metadata_size, collection_count(c), c->level};
-        size_t at = out->size;
-        if ((status = buffer_reserve(out, 8))) break;
-        out->size += 8;
-        status = backup_collection_write(&x, out);
-        store_u32(out->data + at, (uint32_t)(out->size - at - 8));
-        store_u32(out->data + at + 4, c->id);
-        if (!is_copy) b->out.end.documents += x.documents;
-    }
-    return status;
+    return copy_catalog(b);
 }
 
 static vel_status write_catalog(vel_backup *b, const vel_buffer *catalog) {
@@ -257,15 +281,17 @@ static vel_status write_with_feed(vel_backup *b) {
     b->last = UINT64_MAX;
     commit_lock_take(&e->commit_lock);
     vel_status status = add_sources(b);
+    if (!status && b->out.sink) status = copy_catalog(b);
     commit_lock_release(&e->commit_lock);
+    if (!status) status = declare_collections(b);
     size_t count = b->source_count;  /* collections created later are covered by the feed */
     if (!status) status = copy_changes(b, atomic_get_acquire(&e->log.seq));
     for (size_t i = 0; i < count && !status; i++)
         if (!b->sources[i].scanned) status = scan_source(b, i, NULL);
     commit_lock_take(&e->commit_lock);
-    if (!status) status = copy_catalog(b);
+    if (!status) status = fix_end(b);
     commit_lock_release(&e->commit_lock);
-    return status;
+    return status ? status : declare_collections(b);
 }
 
 /* Prepare another scan of a view's collection: delete the documents that have changed since. */
@@ -296,10 +322,11 @@ static vel_status write_snapshot(vel_backup *b) {
     vel_snapshot *s = NULL;
     commit_lock_take(&e->commit_lock);
     vel_status status = add_sources(b);
-    if (!status) status = copy_catalog(b);
+    if (!status) status = fix_end(b);
     if (!status) status = snapshot_open_locked(e, SNAPSHOT_BRIEF, &s);
     commit_lock_release(&e->commit_lock);
     if (status) return status;
+    status = declare_collections(b);
     vel_view *end = s->views + s->view_count;
     for (vel_view *v = s->views; v < end && !status; v++)
         if (v->name && v->documents) status = scan_source(b, source_index(b, v->c->id), v);
@@ -364,24 +391,35 @@ vel_status backup_open(vel_backup *b, vel_engine *e, const backup_base *base, ve
     return status;
 }
 
-vel_status backup_write(vel_backup *b, int fd, const char *path, backup_progress progress,
-                        void *context, vel_error *error) {
+static vel_status write_all(vel_backup *b, bool opens_feed, void *context, vel_error *error) {
     vel_engine *e = b->e;
     backup_out *o = &b->out;
-    o->fd = fd;
-    o->path = path;
-    o->progress = progress;
     o->context = context;
     o->error = error;
     o->before = write_names;
     vel_status status = engine_enter(e);
     if (status) return status;
     status = backup_out_begin(o);
+    if (!status && opens_feed) status = open_feed(b, CHANGES_NOW, 0);
     if (!status && !b->feed_open) status = write_snapshot(b);
     if (!status && b->feed_open) status = write_with_feed(b);
     if (!status) status = finish(b);
     engine_leave(e);
     return status;
+}
+
+vel_status backup_write(vel_backup *b, int fd, const char *path, backup_progress progress,
+                        void *context, vel_error *error) {
+    b->out.fd = fd;
+    b->out.path = path;
+    b->out.progress = progress;
+    return write_all(b, false, context, error);
+}
+
+vel_status backup_stream(vel_backup *b, bool follows_feed, backup_sink sink, void *context,
+                         vel_error *error) {
+    b->out.sink = sink;
+    return write_all(b, follows_feed, context, error);
 }
 
 void backup_close(vel_backup *b) {

@@ -50,6 +50,7 @@ typedef struct {
     uint64_t before;           /* documents below this log address are unchanged; 0: none */
     uint64_t change_count;     /* the sum of the sources' counts when the last pause began */
     vel_buffer catalog;        /* the collections as of `last`, each after its size and id */
+    uint32_t undeclared;       /* a stream has declared the collections with lower ids */
     vel_buffer items;          /* read from `changes` */
     backup_source *sources;    /* referenced; sorted by id */
     size_t source_count, source_capacity;
@@ -61,6 +62,11 @@ vel_status backup_open(vel_backup *b, vel_engine *e, const backup_base *base, ve
  * fell so far behind the writers that it missed changes. */
 vel_status backup_write(vel_backup *b, int fd, const char *path, backup_progress progress,
                         void *context, vel_error *error);
+/* Write a full backup as a *stream*, which can be loaded while it arrives: it also declares each
+ * collection before its first block, in the order of the ids. With `follows_feed` it opens no
+ * snapshot. Returns as backup_write. */
+vel_status backup_stream(vel_backup *b, bool follows_feed, backup_sink sink, void *context,
+                         vel_error *error);
 /* Requires an attached thread state, because it may free collections. */
 void backup_close(vel_backup *b);
 

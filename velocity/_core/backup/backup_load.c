@@ -88,6 +88,24 @@ vel_status backup_read_check(const backup_reader *r, const backup_block *b, uint
 
 void backup_read_close(backup_reader *r) { buffer_free(&r->data); }
 
+vel_status backup_stream_open(backup_reader *r, const char *path, const uint8_t *bytes, size_t size,
+                              vel_error *error) {
+    const char *why;
+    *r = (backup_reader){.fd = -1, .path = path, .at = BACKUP_HEADER_SIZE};
+    return backup_header_read(bytes, size, &r->header, &why) ? corrupt(r, 0, why, error) : VEL_OK;
+}
+
+vel_status backup_stream_next(backup_reader *r, const uint8_t *bytes, size_t size,
+                              backup_block *out, vel_error *error) {
+    const char *why;
+    if (backup_block_read(bytes, size, backup_seed(&r->header, r->number), out, &why))
+        return corrupt(r, r->at, why, error);
+    r->number++;
+    r->at += size;
+    if (out->kind == BACKUP_END) backup_end_read(out->payload, &r->end);
+    return VEL_OK;
+}
+
 /* --- loading ---------------------------------------------------------------------------------- */
 
 /* The position of a collection among the targets, or `count`. */
@@ -128,7 +146,8 @@ static vel_status apply_some(vel_engine *e, const backup_target *t, const backup
         writes[count].body = record;
         writes[count++].body_size = record_size(record);
     }
-    return count ? engine_apply(e, writes, count, clock_wall_ns(), 0, &outcome, error) : VEL_OK;
+    if (!count) return VEL_OK;
+    return engine_apply(e, writes, count, clock_wall_ns(), APPLY_ACCEPTED, &outcome, error);
 }
 
 vel_status backup_load_names(const backup_reader *r, const backup_block *b, vel_collection *c,
@@ -146,6 +165,16 @@ static vel_status apply_block(backup_reader *r, vel_engine *e, const backup_targ
                                           error);
     while (b->kind == BACKUP_RECORDS && at < b->size && !status)
         status = apply_some(e, t, b, &at, error);
+    return status;
+}
+
+vel_status backup_load_block(backup_reader *r, vel_engine *e, vel_collection *c,
+                             const backup_block *b, vel_error *error) {
+    vel_status status = engine_enter(e);
+    if (status) return status;
+    error_begin(error);
+    status = apply_block(r, e, &(backup_target){b->collection, c, false}, b, error);
+    engine_leave(e);
     return status;
 }
 

@@ -32,6 +32,13 @@ vel_status backup_read_check(const backup_reader *r, const backup_block *b, uint
                              vel_error *error);
 void backup_read_close(backup_reader *r);
 
+/* Open a reader for a stream (backup.h), given its header. Returns VEL_OK or VEL_E_CORRUPT. */
+vel_status backup_stream_open(backup_reader *r, const char *path, const uint8_t *bytes, size_t size,
+                              vel_error *error);
+/* Like backup_read_next, given the next block of a stream. The last one sets r->end. */
+vel_status backup_stream_next(backup_reader *r, const uint8_t *bytes, size_t size,
+                              backup_block *out, vel_error *error);
+
 /* Maps a collection of the backup to the collection that receives its documents. */
 typedef struct {
     uint32_t id;
@@ -42,6 +49,10 @@ typedef struct {
 /* Add the field names of the BACKUP_NAMES block that was read last to a collection. */
 vel_status backup_load_names(const backup_reader *r, const backup_block *b, vel_collection *c,
                              vel_error *error);
+
+/* Apply the block that was read last to a collection. Requires as backup_load. */
+vel_status backup_load_block(backup_reader *r, vel_engine *e, vel_collection *c,
+                             const backup_block *b, vel_error *error);
 
 /* Apply the whole file to an engine that has no other writer. Skips the documents of collections
  * that are not in `targets` (sorted by id). Without the GIL. */

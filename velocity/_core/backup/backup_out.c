@@ -10,6 +10,7 @@
 
 static vel_status put(backup_out *o, const uint8_t *bytes, size_t size) {
     o->written += size;
+    if (o->sink) return o->sink(o->context, bytes, size);
     while (size) {
         ssize_t done = write(o->fd, bytes, size);
         if (done < 0 && errno == EINTR) continue;

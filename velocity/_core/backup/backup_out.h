@@ -7,12 +7,16 @@
 
 #include "backup/backup_file.h"
 
+/* Receives the header or one block. Any status other than VEL_OK aborts the backup. */
+typedef vel_status (*backup_sink)(void *context, const uint8_t *bytes, size_t size);
+
 typedef struct backup_out {
+    backup_sink sink;            /* if it is set, it replaces `fd` and `progress` */
     int fd;                      /* the caller's */
     const char *path;            /* for errors */
     vel_error *error;
     backup_progress progress;
-    void *context;               /* of `progress` */
+    void *context;               /* of `progress` or `sink` */
     backup_header header;
     backup_end end;              /* running totals */
     uint64_t written;            /* bytes */
@@ -23,7 +27,7 @@ typedef struct backup_out {
     vel_status (*before)(struct backup_out *o, uint32_t collection);
 } backup_out;
 
-/* Write the header. Requires: fd, path, error, progress, context and header are set. */
+/* Write the header. Requires: the members up to `header` are set. */
 vel_status backup_out_begin(backup_out *o);
 /* Add a record to the current block. */
 vel_status backup_out_record(backup_out *o, uint32_t collection, const uint8_t *record);

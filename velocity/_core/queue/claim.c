@@ -6,6 +6,7 @@
 #include "queue/upkeep.h"
 #include "value/value_inline.h"
 #include "value/value_write.h"
+#include "write/size_limit.h"
 
 #define CLAIM_BYTES ((size_t)16 << 20)  /* a claim ends once its jobs exceed this size */
 #define LARGE_JOB ((uint32_t)16 << 10)  /* bytes: a job of this size gets a lease document */
@@ -78,7 +79,7 @@ static void reply_finish(claiming *x, size_t at, uint32_t count) {
 
 static size_t size_of_job(const queue_step *s) {
     const vel_record *r = &s->job.record;
-    return r->id_size + queue_size_of(s->q, r->body, r->body_size);
+    return r->id_size + size_for_limits(s->q->e, s->q->c, r->body, r->body_size);
 }
 
 /* Returns VEL_NOT_FOUND unless the ready job s->job may start. Any write may have made it ready. */

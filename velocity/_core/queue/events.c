@@ -5,6 +5,7 @@
 #include "db/yield.h"
 #include "queue/replicated.h"
 #include "queue/upkeep.h"
+#include "write/size_limit.h"
 
 #define JOB_SIZE_MAX ((size_t)15 << 20)  /* bytes, as in store.py */
 #define SETTLED_SIZE_MAX (BODY_SIZE_MAX - 4096)  /* bytes: the next claim must fit */
@@ -65,7 +66,7 @@ static vel_status create(resolver *r, const job_event *put, const job_target *t,
     vel_queue *q = r->q;
     job_view fields;
     text_part key;
-    vel_status status = check_size(q, queue_size_of(q, t->fields.at, t->fields.size));
+    vel_status status = check_size(q, size_for_limits(q->e, q->c, t->fields.at, t->fields.size));
     if (status) return status;
     bool blocked =
         view_of(q, t->fields, &fields) && text_part_open(&key, job_value(&fields, JOB_KEY));
@@ -79,8 +80,8 @@ static vel_status create(resolver *r, const job_event *put, const job_target *t,
 }
 
 static size_t size_with_fields(const resolver *r, const job_target *t) {
-    return queue_size_of(r->q, r->job.record.body, r->job.record.body_size) +
-           queue_size_of(r->q, t->fields.at, t->fields.size);
+    return size_for_limits(r->q->e, r->q->c, r->job.record.body, r->job.record.body_size) +
+           size_for_limits(r->q->e, r->q->c, t->fields.at, t->fields.size);
 }
 
 static vel_status replace_held(resolver *r, const job_event *put, const job_target *t) {
@@ -89,7 +90,8 @@ static vel_status replace_held(resolver *r, const job_event *put, const job_targ
     const char *why;
     if (!job_has(job, JOB_WORKER)) return VEL_OK;  /* a worker of 0.2.0 could delete both */
     value_parts next = job_value(job, JOB_NEXT);
-    size_t freed = next.kind == KIND_OBJECT ? queue_size_of(r->q, next.data, next.size) : 0;
+    size_t freed =
+        next.kind == KIND_OBJECT ? size_for_limits(r->q->e, r->q->c, next.data, next.size) : 0;
     vel_status status = check_size(r->q, size_with_fields(r, t) - freed);
     if (!status) status = create(r, put, t, 0);
     if (!status) status = job_defer(&r->change, &r->scratch);

@@ -49,39 +49,3 @@ bool replica_may_have_leases(vel_engine *e, const vel_collection *c) {
     commit_lock_release(&e->commit_lock);
     return may;
 }
-
-/* --- sizes ------------------------------------------------------------------------------------ */
-
-#define NAME_HEAD_MAX 3u
-
-static size_t with_head(size_t contents) { return contents + (contents < 128 ? 3 : 10); }
-
-static size_t size_of_value(const uint8_t *p, const uint8_t *end, const vel_names *names);
-
-static size_t size_of_fields(const uint8_t *body, size_t size, const vel_names *names) {
-    vel_fields it;
-    vel_field f;
-    size_t sum = 0;
-    if (fields_begin(&it, body, size)) return sum;
-    while (!fields_next(&it, &f)) {
-        if (f.number) (void)names_bytes(names, f.number, &f.name_size);
-        sum += NAME_HEAD_MAX + f.name_size + size_of_value(f.value, f.next, names);
-    }
-    return with_head(sum);
-}
-
-static size_t size_of_value(const uint8_t *p, const uint8_t *end, const vel_names *names) {
-    value_parts v = parts_read(p);
-    uint32_t count;
-    size_t sum = 0;
-    if (v.kind == KIND_OBJECT) return size_of_fields(v.data, v.size, names);
-    if (v.kind != KIND_LIST) return (size_t)(end - p);
-    p = varint_read(v.data, end, &count);
-    for (const uint8_t *next; p && (next = value_skip(p, end)); p = next)
-        sum += size_of_value(p, next, names);
-    return with_head(sum);
-}
-
-size_t queue_size_of(const vel_queue *q, const uint8_t *body, size_t size) {
-    return q->e->options.deterministic && size ? size_of_fields(body, size, q->c->names) : size;
-}

@@ -24,8 +24,4 @@ vel_status replica_begin_step(vel_queue *q);
 bool replica_may_unblock(vel_engine *e, vel_collection *c);
 bool replica_may_have_leases(vel_engine *e, const vel_collection *c);
 
-/* The size of a body. That depends on the name dictionary, so a replica computes an upper bound
- * which does not. */
-size_t queue_size_of(const vel_queue *q, const uint8_t *body, size_t size);
-
 #endif

@@ -21,6 +21,7 @@ enum {
     APPLY_COMPARED = 512,    /* set by engine_apply: vel_outcome.compared is valid */
     APPLY_FITTED = 1024,     /* stop unless the batch fits the container (batch_plan.h) */
     APPLY_EXCLUSIVE = 2048,  /* neither interleave nor yield (db/yield.h) */
+    APPLY_ACCEPTED = 4096,   /* another database has the documents: skip size_limit.h */
     APPLY_ATTACHED = APPLY_NONBLOCK | APPLY_HAS_GIL
 };
 VEL_INLINE int apply_flags(call_mode mode) {

@@ -14,6 +14,7 @@
 #include "value/edit.h"
 #include "write/conditions.h"
 #include "write/ids.h"
+#include "write/size_limit.h"
 
 #define PREFETCH_GROUP 4u  /* operations whose slots, then records, are prefetched together */
 #define PUBLISHED_BYTES 128u  /* of an operation in the write buffer, the tables and the trees */
@@ -478,9 +479,19 @@ static vel_status fit_plan(const planner *b, size_t i, uint64_t *more) {
     return limits_fit(b->e->scratch.size + i * sizeof *p, *more);
 }
 
+static VEL_ONE_COPY vel_status limit_plan(const planner *b, size_t i, size_t count,
+                                          uint64_t *total) {
+    const write_plan *p = &b->plans[i];
+    if (!p->writes) return VEL_OK;
+    vel_record r = p->record;
+    r.body = planned_body(b, p);
+    return size_limit_check(b->e, b->writes[i].collection, &r, count, total, b->error);
+}
+
 VEL_INLINE vel_status plan_all(planner *b, batch_index *index, size_t count, int flags) {
     vel_status status = VEL_OK;
-    uint64_t held = 0, more = 0;
+    uint64_t held = 0, more = 0, portable = 0;
+    bool is_limited = size_limit_applies(b->e) && !(flags & APPLY_ACCEPTED);
     for (size_t i = 0; !status && i < count; i++) {
         if (count > 1) yield_step(b->e, "plan");
         plan_begin(&b->plans[i]);
@@ -495,6 +506,7 @@ VEL_INLINE vel_status plan_all(planner *b, batch_index *index, size_t count, int
         if (count > 1) prefetch_ahead(b->e, b->writes, i, count);
         size_t scratch_size = b->e->scratch.size;
         status = plan_one(b, i, flags);
+        if (vel_unlikely(is_limited) && !status) status = limit_plan(b, i, count, &portable);
         if (count > 1 && flags & APPLY_BUDGETED && !status) status = hold_plan(&b->plans[i], &held);
         if (count > 1 && flags & APPLY_FITTED && !status) status = fit_plan(b, i, &more);
         /* A delete no longer needs the cold record that it has read. */

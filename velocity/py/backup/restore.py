@@ -228,11 +228,15 @@ def building(
         expected = last.summary["documents"]
         documents, expired = _counts(engine, expected)
         yield engine, documents
+    check_restored(path, chain[-1][0], documents + expired, expected)
+
+
+def check_restored(path: str, source: str, found: int, expected: int) -> None:
+    """Raise CorruptionError unless a closed database is intact, and has the expected documents."""
     report = verify(path)
-    found = documents + expired
     if report.errors or found < expected:
         raise CorruptionError(
-            f"{chain[-1][0]}: the restored database failed verification: "
+            f"{source}: the restored database failed verification: "
             + (report.errors or [f"expected {counted(expected, 'documents')}, found {found}"])[0]
         )
 

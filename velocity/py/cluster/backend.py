@@ -224,7 +224,7 @@ class NodeBackend(EmbeddedBackend):
         if name in self.eventual.numbers:
             return self.eventual
         try:
-            known = None if name == REPLICA_META else self.node.replica.reading(itemgetter(name))
+            known = None if name == REPLICA_META else self.node.replica.inspecting(itemgetter(name))
         except NotFoundError:
             known = None
         if known is None or known.level != Consistency.EVENTUAL.level:
@@ -265,7 +265,7 @@ class NodeBackend(EmbeddedBackend):
     def list_collections(self) -> list[str]:
         self.node.read_barrier(self._config.timeout)
         self._names.rename_displaced()
-        replicated = set(self.node.replica.reading(VelocityDB.list_collections)) - {REPLICA_META}
+        replicated = set(self.node.replica.inspecting(VelocityDB.list_collections)) - {REPLICA_META}
         return sorted({*super().list_collections(), *replicated})
 
     def snapshot(self) -> NodeSnapshot:

@@ -89,7 +89,7 @@ class LocalNames:
         replica = self._node.replica
         if not capabilities.NAME_RESERVATIONS.is_in(replica.members.version):
             return
-        meta = [REPLICA_META, replica.reading(lambda db: db[REPLICA_META]._number)]
+        meta = [REPLICA_META, replica.inspecting(lambda db: db[REPLICA_META]._number)]
         for start in range(0, len(items), BATCH_SIZE):
             args = [items[start : start + BATCH_SIZE]]
             call = encoded({"method": METHODS[method].wire, "collection": meta, "args": args})
@@ -133,7 +133,7 @@ class LocalNames:
 
     def _correct_reservations(self, names: list[str]) -> None:
         ids = [reservation(self._node.name, name) for name in names]
-        found = self._node.replica.reading(lambda db: db[REPLICA_META].get_many(ids))
+        found = self._node.replica.inspecting(lambda db: db[REPLICA_META].get_many(ids))
         reserved = {name for name, each in zip(names, found, strict=True) if each is not None}
         self._reserve(set(filter(self.exists, names)) - reserved)
         self._release(reserved)
@@ -141,12 +141,12 @@ class LocalNames:
     def _reserved_names(self) -> Iterator[str]:
         """Yield all names that this node has reserved. They are read only on demand."""
         prefix = reservation(self._node.name, "")
-        found = self._node.replica.reading(lambda db: list(db[REPLICA_META].scan(prefix=prefix)))
+        found = self._node.replica.inspecting(lambda db: list(db[REPLICA_META].scan(prefix=prefix)))
         for each in found:
             yield each.id[len(prefix) :]
 
     def _displaced(self) -> dict[str, str]:
-        replicated = self._node.replica.reading(VelocityDB.list_collections)
+        replicated = self._node.replica.inspecting(VelocityDB.list_collections)
         return displaced(self._engine.list_collections(), replicated)
 
     def rename_displaced(self) -> None:

@@ -43,7 +43,7 @@ class NodeAdmin(EmbeddedAdmin):
 
     def _reading(self, function: Callable[..., T], *args: Any) -> T:
         """Return `function(*args)`, which uses the replica. A snapshot may replace that."""
-        return self._node.replica.reading(lambda _: function(*args))
+        return self._node.replica.inspecting(lambda _: function(*args))
 
     def flush(self) -> None:
         self._reading(super().flush)
@@ -65,7 +65,8 @@ class NodeAdmin(EmbeddedAdmin):
         progress: Callable[[int], object] | None,
     ) -> BackupReport:
         self._node.read_barrier(self._config.timeout)
-        return self._reading(lambda: backup_node(self.engines(), file, since, progress))
+        replica = self._node.replica
+        return replica.reading(lambda _: backup_node(self.engines(), file, since, progress))
 
     def backup_source(self, before: Summary | None) -> AbstractContextManager[Engine]:
         reject_incremental(before)
@@ -75,8 +76,8 @@ class NodeAdmin(EmbeddedAdmin):
     @contextmanager
     def _merged(self) -> Iterator[Engine]:
         with ExitStack() as stack:
-            yield self._reading(
-                lambda: stack.enter_context(merged_engine(self.engines(), self._directory))
+            yield self._node.replica.reading(
+                lambda _: stack.enter_context(merged_engine(self.engines(), self._directory))
             )
 
     def cluster(self) -> Cluster:

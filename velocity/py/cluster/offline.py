@@ -29,6 +29,7 @@ from velocity.py.cluster.backup import (
 from velocity.py.cluster.node.log_store import BASE, last_position
 from velocity.py.cluster.raft.members import APPLIED, EVENTUAL_META, MEMBERS, REPLICA_META, Members
 from velocity.py.cluster.skipped import Skipping
+from velocity.py.cluster.state.replica_backend import reject_discarded
 from velocity.py.cluster.state.reservations import displaced
 from velocity.py.cluster.status import merged_checks, merged_stats
 from velocity.py.config.settings import Config
@@ -83,6 +84,7 @@ class OfflineAdmin(EmbeddedAdmin):
         if not os.path.exists(os.path.join(self._directory, "journal", "MANIFEST")):
             yield None  # the conversion of a standalone directory was interrupted
             return
+        reject_discarded(self._replicated[0], self._directory)
         with self._open_journal() as journal:
             if self._has_applied(last_position(journal)[1]):
                 yield None
@@ -153,6 +155,7 @@ class OfflineBackend(EmbeddedBackend):
                 return backend
 
             self._replicated, self._eventual = part("replicated"), part("eventual")
+            reject_discarded(self._replicated.engine, str(config.data_dir))
             self._parts = stack.pop_all()
         self.capabilities = replace(self.capabilities, snapshots=False)
         engines = self._replicated.engine, self._eventual.engine

@@ -25,6 +25,7 @@ from velocity.py.cluster.skipped import Skipped, Skipping
 from velocity.py.cluster.state.machine import DocumentStateMachine
 from velocity.py.cluster.state.operations import UNKNOWN_CALL, is_local
 from velocity.py.cluster.state.replica import Failure, Reply
+from velocity.py.cluster.state.replica_backend import reject_discarded
 from velocity.py.config.settings import Config
 from velocity.py.records.enums import StorageMode
 from velocity.py.wire.values import decoded
@@ -63,6 +64,7 @@ def open_stopped(directory: str) -> Iterator[tuple[RaftLog, DocumentStateMachine
         members, start = log.members_at(log.first_index), min(log.first_index, 1)
         state = DocumentStateMachine(directory, SETTINGS, name, members, start, lambda *_: None)
         with closing(state):
+            reject_discarded(state.replica.engine, directory)
             log.align_with_state(*state.applied, state.members)
             yield log, state
 

@@ -11,6 +11,7 @@ from typing import Any
 
 from velocity.py.cluster.raft.log import LogEntry, PersistentState
 from velocity.py.cluster.raft.members import Members
+from velocity.py.cluster.raft.state_machine import Chunk
 
 REQUEST = struct.Struct("<IIBi")  # client, request number, key, amount to add; then padding
 
@@ -118,12 +119,29 @@ class State:
         return result
 
 
-class SnapshotChunks(list[State]):
-    """A snapshot."""
+class SnapshotChunks(list[Any]):
+    """A `Snapshot` (raft/state_machine.py) whose chunks are all ready."""
 
-    @property
-    def at(self) -> tuple[int, int]:
-        return self[0].applied
+    failed = False
+
+    def __init__(self, at: tuple[int, int], chunks: Sequence[Any]) -> None:
+        super().__init__(chunks)
+        self.at = at
+
+    def chunk(self, part: int) -> Chunk:
+        return Chunk(self[part], part + 1 == len(self))
+
+    def close(self) -> None:
+        """Do nothing: the chunks are in memory."""
+
+
+class _Sink(list[State]):
+    def __init__(self, make_space: Callable[[], None]) -> None:
+        self._make_space = make_space
+
+    def append(self, chunk: State) -> None:
+        self._make_space()
+        super().append(chunk)
 
 
 class SimulatedStateMachine:
@@ -143,6 +161,7 @@ class SimulatedStateMachine:
         self.live = self.disk.copy()
         self.unsynced: list[tuple[int, int, bytes | None, Members]] = []
         self.installed = 0
+        self.is_discarded = False
 
     @property
     def applied(self) -> tuple[int, int]:
@@ -153,6 +172,7 @@ class SimulatedStateMachine:
         return self.live.members
 
     def apply(self, index: int, term: int, data: bytes | None, members: Members) -> None:
+        self._require_state(f"entry {index} was applied")
         if index != self.applied[0] + 1:
             raise InvariantViolation(f"entry {index} was applied right after {self.applied[0]}")
         self.step()
@@ -186,18 +206,30 @@ class SimulatedStateMachine:
             self.disk.step(*entry)
         self.unsynced = []
 
-    def snapshot(self, first: int) -> SnapshotChunks:
-        """Return two chunks, each of which holds the entire state."""
-        return SnapshotChunks([self.live.copy()] * 2)
+    def snapshot(self, streamed: bool) -> SnapshotChunks:
+        """Return three chunks, each of which holds the entire state."""
+        self._require_state("a snapshot was sent")
+        return SnapshotChunks(self.applied, [self.live.copy()] * 3)
 
-    def release_snapshot(self) -> None:
-        pass
+    def snapshot_sink(self, streamed: bool) -> list[State]:
+        return _Sink(self._make_space)
 
-    def snapshot_sink(self) -> list[Any]:
-        return []
+    def _make_space(self) -> None:
+        """Discard the state, at every other position."""
+        if self.applied[0] % 2:
+            self.flush()
+            self.is_discarded = True
+
+    def _require_state(self, event: str) -> None:
+        if self.is_discarded:
+            raise InvariantViolation(f"{event} after the state was discarded")
+
+    def close_sink(self, sink: list[State]) -> None:
+        """Do nothing: the chunks are in memory."""
 
     def install_snapshot(self, chunks: Any) -> None:
         self.step()
         self.disk, self.live, self.unsynced = chunks[0].copy(), chunks[0].copy(), []
         self.installed += 1
+        self.is_discarded = False
         self.step()

@@ -16,10 +16,11 @@ from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.state.chunks import merge_arguments
 from velocity.py.cluster.state.clocks import ALL_NODES, clock_of, is_rewrite, origin_of
 from velocity.py.cluster.state.eventual import EventualConfig, EventualDatabase
+from velocity.py.cluster.state.eventual_snapshot import Record, install, records_of
 from velocity.py.cluster.state.last_write_wins import Merger, write_row
 from velocity.py.cluster.state.outbox import WATERMARK, Outbox, Payload
 from velocity.py.records.enums import StorageMode
-from velocity.py.simulation.disks import InvariantViolation, Step
+from velocity.py.simulation.disks import InvariantViolation, SnapshotChunks, Step
 from velocity.py.simulation.site import SimulatedNode
 from velocity.py.simulation.world import World
 from velocity.py.wire.values import decode_value, encoded
@@ -52,6 +53,8 @@ class SimulatedMerger(Merger):
 
 class EventualStateMachine:
     """The state machine of a simulated node."""
+
+    is_discarded = False
 
     def __init__(self, members: Members, start: int, step: Step, applied: Callable[..., None]):
         self.initial, self.step, self.on_applied = (members, start), step, applied
@@ -166,34 +169,22 @@ class EventualStateMachine:
         self.merger.store()
         self.sync()
 
-    def snapshot(self, first: int) -> SnapshotChunks:
+    def snapshot(self, streamed: bool) -> SnapshotChunks:
         self.flush()
-        return SnapshotChunks(self.applied, self.name, self.image())
+        return SnapshotChunks(self.applied, [*records_of(self.db)])
 
-    def release_snapshot(self) -> None:
-        """Do nothing: the chunks are in memory."""
-
-    def snapshot_sink(self) -> list[Any]:
+    def snapshot_sink(self, streamed: bool) -> list[Record]:
         return []
 
-    def install_snapshot(self, chunks: list[Any]) -> None:
+    def close_sink(self, sink: list[Record]) -> None:
+        """Do nothing: the chunks are in memory."""
+
+    def install_snapshot(self, chunks: list[Record]) -> None:
         self.step()
-        _, name, image = chunks
-        self.merger.install(Merger(database(name, image), name))
+        install(self.merger, chunks)
         set_fixed_time(self.now())
         self.sync()
         self.installed += 1
-
-
-class SnapshotChunks(tuple[Any, ...]):
-    """A snapshot."""
-
-    def __new__(cls, *parts: Any) -> SnapshotChunks:
-        return super().__new__(cls, parts)
-
-    @property
-    def at(self) -> tuple[int, int]:
-        return self[0]  # type: ignore[no-any-return]
 
 
 def database(name: str, image: Image) -> EventualDatabase:

@@ -2,6 +2,7 @@
 
 cdef extern from "backup/backup.h" nogil:
     ctypedef vel_status (*backup_progress)(void *context, uint64_t records) noexcept
+    ctypedef vel_status (*backup_sink)(void *context, const uint8_t *bytes, size_t size) noexcept
     ctypedef struct backup_header:
         uint8_t database[16]
         uint8_t id[16]
@@ -12,7 +13,7 @@ cdef extern from "backup/backup.h" nogil:
     enum:
         BACKUP_FULL
     ctypedef struct backup_end:
-        uint64_t sequence, records, documents, address
+        uint64_t sequence, records, documents, collections, address
     ctypedef struct backup_out:
         int fd
         const char *path
@@ -31,6 +32,8 @@ cdef extern from "backup/backup.h" nogil:
     vel_status backup_open(vel_backup *b, vel_engine *e, const backup_base *base, vel_error *error)
     vel_status backup_write(vel_backup *b, int fd, const char *path, backup_progress progress,
                             void *context, vel_error *error)
+    vel_status backup_stream(vel_backup *b, bint follows_feed, backup_sink sink, void *context,
+                             vel_error *error)
     void backup_close(vel_backup *b)
     void backup_out_close(backup_out *o)
     ctypedef struct backup_block:
@@ -46,6 +49,7 @@ cdef extern from "backup/backup.h" nogil:
         BACKUP_NAMES
         BACKUP_RECORDS
         BACKUP_COLLECTION
+        BACKUP_END
     void backup_collection_read(const backup_block *b, backup_collection *out)
 
 cdef extern from "backup/backup_load.h" nogil:
@@ -62,6 +66,12 @@ cdef extern from "backup/backup_load.h" nogil:
                                  vel_error *error)
     vel_status backup_load_names(const backup_reader *r, const backup_block *b, vel_collection *c,
                                  vel_error *error)
+    vel_status backup_stream_open(backup_reader *r, const char *path, const uint8_t *bytes,
+                                  size_t size, vel_error *error)
+    vel_status backup_stream_next(backup_reader *r, const uint8_t *bytes, size_t size,
+                                  backup_block *out, vel_error *error)
+    vel_status backup_load_block(backup_reader *r, vel_engine *e, vel_collection *c,
+                                 const backup_block *b, vel_error *error)
     void backup_read_first(backup_reader *r)
     void backup_read_catalog(backup_reader *r)
     void backup_read_close(backup_reader *r)
@@ -165,6 +175,12 @@ def write_backup(Engine engine not None, int fd, path, before=None, progress=Non
     return summary
 
 
+cdef tuple declared_collection(const backup_block *b):
+    cdef backup_collection c
+    backup_collection_read(b, &c)
+    return b.collection, c.name[:c.name_size].decode(), c.level, c.metadata[:c.metadata_size]
+
+
 cdef class BackupReader:
     """Reads the summary and the contents of a backup file."""
 
@@ -193,16 +209,13 @@ cdef class BackupReader:
         cdef vel_error error
         cdef vel_status status = VEL_OK
         cdef backup_block b
-        cdef backup_collection c
         found = []
         backup_read_catalog(&self.r)
         while not status:
             with nogil:
                 status = backup_read_next(&self.r, &b, &error)
             if not status and b.kind == BACKUP_COLLECTION:
-                backup_collection_read(&b, &c)
-                found.append((b.collection, c.name[:c.name_size].decode(), c.level,
-                              c.metadata[:c.metadata_size]))
+                found.append(declared_collection(&b))
         if status != VEL_END:
             raise_status(NULL, status, &error)
         return found
@@ -283,6 +296,81 @@ cdef class BackupReader:
             raise_progress_error(engine, status, state, &error)
         finally:
             buffer_free(&targets)
+
+
+# --- streams ----------------------------------------------------------------------------------
+
+cdef vel_status pass_block(void *context, const uint8_t *block, size_t size) noexcept with gil:
+    """A backup_sink. `context` is a list: a function, then any exception it raised."""
+    cdef list state = <list>context
+    try:
+        state[0](block[:size])
+    except BaseException as error:
+        state.append(error)
+        return VEL_E_PYTHON
+    return VEL_OK
+
+
+def stream_backup(Engine engine not None, write, bint follows_feed):
+    """Call `write` with the header and each block of a full backup, for a BackupStreamReader."""
+    cdef vel_backup b
+    cdef vel_error error
+    cdef vel_status status
+    cdef list state = [write]
+    cdef void *context = <void *>state
+    engine._check()
+    memset(&error, 0, sizeof(error))
+    with nogil:
+        reports_capture()
+        status = backup_open(&b, engine.e, NULL, &error)
+    try:
+        log_reports()
+        if not status:
+            with nogil:
+                status = backup_stream(&b, follows_feed, pass_block, context, &error)
+    finally:
+        backup_close(&b)
+    if status == VEL_NOT_FOUND:
+        return False
+    raise_progress_error(engine, status, state, &error)
+    return True
+
+
+cdef class BackupStreamReader:
+    """Validates and loads the blocks of `stream_backup`, one at a time."""
+
+    cdef backup_reader r
+    cdef bytes _path
+    cdef readonly tuple totals
+
+    def __cinit__(self, bytes header not None, path):
+        cdef vel_error error
+        self._path = os.fsencode(path)
+        cdef vel_status status = backup_stream_open(
+            &self.r, self._path, <const uint8_t *><const char *>header, len(header), &error)
+        if status:
+            raise_status(NULL, status, &error)
+
+    def load(self, bytes block not None, dict collections not None):
+        """Load the next block, or return the collection that it declares."""
+        cdef vel_error error
+        cdef backup_block b
+        cdef vel_status status = backup_stream_next(
+            &self.r, <const uint8_t *><const char *>block, len(block), &b, &error)
+        if status:
+            raise_status(NULL, status, &error)
+        if b.kind == BACKUP_COLLECTION:
+            return declared_collection(&b)
+        if b.kind == BACKUP_END:
+            self.totals = self.r.end.collections, self.r.end.documents
+            return None
+        cdef CollectionBase to = <CollectionBase?>collections[b.collection]
+        to._check()
+        with nogil:
+            status = backup_load_block(&self.r, to.e, to.c, &b, &error)
+        if status:
+            raise_status(to.e, status, &error)
+        return None
 
 
 # --- repair -----------------------------------------------------------------------------------

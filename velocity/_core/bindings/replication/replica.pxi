@@ -16,7 +16,15 @@ cdef extern from "db/collection.h" nogil:
 cdef extern from "write/soft_limit.h" nogil:
     vel_status soft_limit_check(vel_engine *e, uint64_t size, bint headroom, bint nonblock)
 
+cdef extern from "write/size_limit.h" nogil:
+    void size_limit_use_for_entries(bint on)
+
 cdef int CATALOG_CHANGES_KEPT = 256
+
+
+def use_portable_sizes(bint on):
+    """Set whether the log entries that this thread applies are limited by their portable sizes."""
+    size_limit_use_for_entries(on)
 
 
 def set_applying(Engine engine not None, bint applying):

@@ -14,6 +14,9 @@ cdef extern from "write/write_codec.h" nogil:
     bint write_codec_end(vel_buffer *out)
     bint write_codec_read(const uint8_t *write, size_t size, vel_remote_write *out)
 
+cdef extern from "write/apply.h" nogil:
+    enum: APPLY_ACCEPTED
+
 
 def coalesce_changes(changes, dict found not None):
     """Record the latest document of each id in `found`. Return the growth in documents and in
@@ -109,7 +112,7 @@ cdef class LastWriteWinsBatch:
         """Apply the batch, once, and return its sequence number. Raises ConflictError if one of the
         documents was written concurrently.
         """
-        self.batch.run()
+        self.batch.run(APPLY_ACCEPTED)
         return self.batch.seq
 
 

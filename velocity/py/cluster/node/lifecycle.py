@@ -123,7 +123,6 @@ class ManagedNode(Node):
         consensus = self._consensus
         if consensus.log.first_index >= index:
             self._log_store.sync()
-            consensus.snapshots.release_unused()
             done.set()
         elif not consensus.compaction.target and not self._is_sending(index):
             consensus.compaction.start(max(0, consensus.last_applied - index))
@@ -244,7 +243,7 @@ class ManagedNode(Node):
         self._space_poll = min(2 * self._space_poll, SPACE_POLL_MAX) if relapsed else SPACE_POLL
         while not self.fatal:
             try:
-                self.state.discard_snapshots()
+                self.state.snapshots.on_disk_full()
                 if self.closing.wait(self._space_poll) or self._try_to_resume():
                     return
             except Exception as error:

@@ -313,8 +313,7 @@ class Node(Driver):
 
     def progress(self) -> Any:
         """Return a value that changes whenever an entry is applied or a snapshot chunk arrives."""
-        _, chunks = self._consensus.snapshots.incoming
-        return self.replica.applied, len(chunks or ())
+        return self.replica.applied, self._consensus.snapshots.chunks_stored
 
     def info_of(self, name: str) -> dict[str, Any]:
         """Return a member's info from its last handshake, or else from the configuration."""

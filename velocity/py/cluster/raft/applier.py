@@ -67,7 +67,7 @@ class Applier:
         c = self.c
         while self._finished:
             self._finished.popleft()()
-        if self.queued >= c.commit_index or c.snapshots.installing or c.divergence.tickets:
+        if self.queued >= c.commit_index or c.snapshots.is_receiving or c.divergence.rebuilding:
             return  # a snapshot must not be older than the state that it replaces
         quick_until = self.queued + QUICK_MAX
         for index in range(self.queued + 1, c.commit_index + 1):

@@ -47,3 +47,5 @@ SCOPED_PAUSES = Capability(3)  # a pause names its collections
 
 CHECKSUM_CONDITIONS = Capability(4)  # effects can require that a collection is unchanged
 CURRENT_QUEUE_RULES = Capability(4)  # earlier entries are applied with the rules of 0.3.0
+PORTABLE_SIZES = Capability(4)  # size limits count field names in full (write/size_limit.h)
+STREAMED_SNAPSHOTS = Capability(4)  # a follower may also discard its replica for one

@@ -184,6 +184,7 @@ class Consensus(SyncObjAdapter):
             self.compaction.advance()
         if self.fragments.links:
             self.fragments.tick()
+        self.snapshots.tick()
         self.checksums.tick()
         self.membership.tick()
         self.read_index.retry()
@@ -296,7 +297,7 @@ class Consensus(SyncObjAdapter):
             response["busy"] = True
         if forked:
             response["forked"] = True
-        if self.divergence.tickets and not installing:
+        if self.snapshots.needs_request():
             response["resync"] = 0 if forked else self.applier.queued
 
     def follow(self, peer: str, term: int) -> None:

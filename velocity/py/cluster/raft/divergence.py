@@ -43,7 +43,12 @@ class Divergence:
     @property
     def stopped(self) -> bool:
         """Whether this node has diverged or is being rebuilt."""
-        return bool(self.state or self.tickets)
+        return bool(self.state or self.rebuilding)
+
+    @property
+    def rebuilding(self) -> bool:
+        """Whether this node applies no entries until it has installed a snapshot."""
+        return bool(self.tickets or self.c.machine.is_discarded)
 
     @property
     def forked(self) -> bool:
@@ -72,7 +77,7 @@ class Divergence:
             "state": self.state,
             "reason": self.reason,
             "objects": objection[0] if objection else 0,
-            "rebuilding": bool(self.tickets),
+            "rebuilding": self.rebuilding,
             "rebuilt": list(self._rebuilt),
         }
 

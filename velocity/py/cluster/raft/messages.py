@@ -33,6 +33,7 @@ class _Extensions(TypedDict, total=False):
     forked: bool
     resync: int
     rebuild: bool
+    streamed: bool
     cluster: int  # with `at`, the position of a snapshot
     replica: Report
 

@@ -3,17 +3,37 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
 from velocity.py.cluster.raft.log import LogEntry
 from velocity.py.cluster.raft.members import Members
 
 
+class Chunk(NamedTuple):
+    data: Any
+    is_last: bool
+
+
+class Snapshot(Protocol):
+    """An outgoing snapshot, which is read once. No method waits."""
+
+    @property
+    def at(self) -> tuple[int, int] | None:
+        """The index and term of an entry that it includes. It is known before the first chunk."""
+
+    @property
+    def failed(self) -> bool: ...
+    def chunk(self, part: int) -> Chunk | None:
+        """Return a chunk, or None if it is not ready. The earlier ones are no longer needed."""
+
+    def close(self) -> None: ...
+
+
 class StateMachine(Protocol):
     """The replicated state. Applied entries reach the disk in log order, possibly with a delay.
 
-    `apply`, `checksum_at`, `flush` and `install_snapshot` are called one at a time, on any thread.
-    The other methods may run concurrently with them.
+    `apply`, `checksum_at`, `flush`, `install_snapshot`, `close_sink` and a sink's `append` are
+    called one at a time, on any thread. The other methods may run concurrently with them.
     """
 
     @property
@@ -46,18 +66,21 @@ class StateMachine(Protocol):
     def flush(self) -> None:
         """Persist the state."""
 
-    def snapshot(self, first: int) -> Any:
-        """Return a snapshot as a sequence of chunks, or None while it is being created.
+    def snapshot(self, streamed: bool) -> Snapshot:
+        """Begin a snapshot that is at least as new as the last `flush`."""
 
-        Its attribute `at` is the index and term of the last included entry. That index is at least
-        `first`.
+    def snapshot_sink(self, streamed: bool) -> Any:
+        """Return an object whose method `append` stores the next chunk of a snapshot."""
+
+    def install_snapshot(self, sink: Any) -> None:
+        """Replace the state with a complete snapshot, and persist it."""
+
+    def close_sink(self, sink: Any) -> None:
+        """Free what remains of a snapshot, whether or not it was installed."""
+
+    @property
+    def is_discarded(self) -> bool:
+        """Whether a sink has deleted the state, except `applied` and `members`, to make space.
+
+        This lasts until a snapshot is installed, also across restarts.
         """
-
-    def release_snapshot(self) -> None:
-        """Discard the snapshot after its last transfer."""
-
-    def snapshot_sink(self) -> Any:
-        """Return a buffer for incoming chunks that supports `append` and `len`."""
-
-    def install_snapshot(self, chunks: Any) -> None:
-        """Replace the state with a snapshot, and persist it."""

@@ -59,8 +59,3 @@ class ChunkStore:
         stored = self._meta.scan(prefix=f"{PREFIX}{node}/")
         ops = [("delete", self._meta, each.id, None, None, None) for each in stored]
         self._meta._engine.apply(ops)
-
-    def copy_from(self, source: EmbeddedCollection) -> None:
-        """Copy the chunks from another node's snapshot."""
-        for chunk in source.scan(prefix=PREFIX):
-            self._meta.put(chunk.id, chunk.fields)

@@ -320,7 +320,7 @@ class EventualDatabase(VelocityDB):
         """The collections as `arrange` takes them."""
         return {
             name: (number, self.engine.metadata(self.documents(name)))
-            for name, number in self.backend.numbers.items()
+            for name, number in self.backend.numbers.copy().items()
         }
 
     def arrange(self, layout: Layout, names: Iterable[str] | None = None) -> list[str]:

@@ -9,7 +9,7 @@ that the watermarks of all members have ever reached.
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from itertools import islice
 from typing import Any, NamedTuple
@@ -23,7 +23,6 @@ from velocity.py.cluster.raft.members import APPLIED, MEMBERS, Members
 from velocity.py.cluster.state.chunks import ChunkStore
 from velocity.py.cluster.state.clocks import Clock, clock_of, is_delivered, is_rewrite, origin_of
 from velocity.py.cluster.state.eventual import EventualDatabase, Layout
-from velocity.py.cluster.state.rewrites import MARKERS
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.wire.values import decode_value, encode_value
 
@@ -81,7 +80,7 @@ class Merger:
                 if not watermark:  # as in every call with rewrites
                     writes = self._without_revivals(name, writes)
                 for start in range(0, len(writes), BATCH_SIZE):
-                    self._merge_encoded(name, writes[start : start + BATCH_SIZE])
+                    self.merge_encoded(name, writes[start : start + BATCH_SIZE])
         self.watermarks[node] = max(watermark, self.watermarks.get(node, 0))
         self.watermark_needed = self.watermark_needed or bool(groups)
 
@@ -152,9 +151,10 @@ class Merger:
 
     def merge_rows(self, name: str, writes: Sequence[WriteRow]) -> None:
         """Apply those of `writes` that are newer than the local documents."""
-        self._merge_encoded(name, [encode_value([*write]) for write in writes])
+        self.merge_encoded(name, [encode_value([*write]) for write in writes])
 
-    def _merge_encoded(self, name: str, writes: list[bytes]) -> None:
+    def merge_encoded(self, name: str, writes: list[bytes]) -> None:
+        """Like `merge_rows`, for encoded writes."""
         collection, clock_records = self.db.documents(name), self.db.clock_records(name)
         self.watermark_needed = True
         with Attempts("the merge of writes", [collection, clock_records]) as attempts:
@@ -169,7 +169,7 @@ class Merger:
                 except ConflictError:  # a concurrent local write changed one of the documents
                     if len(writes) > 1:
                         middle = len(writes) // 2
-                        self._merge_encoded(name, writes[:middle])
+                        self.merge_encoded(name, writes[:middle])
                         writes = writes[middle:]
                 except SchemaError as error:
                     self._merge_rejected(name, writes, error)
@@ -180,11 +180,11 @@ class Merger:
         collection = self.db.documents(name)
         if collection.indexes:
             with self.db.reindexed(collection):
-                self._merge_encoded(name, writes)
+                self.merge_encoded(name, writes)
         elif len(writes) > 1:
             for write in writes:
-                self._merge_encoded(name, [write])
-        else:  # its size depends on the numbers that a node has given to the field names
+                self.merge_encoded(name, [write])
+        else:  # an older release has accepted it by its stored size (write/size_limit.h)
             logger.error(
                 "node %s has skipped a write of another node: %s. Write a smaller document",
                 self.name,
@@ -204,10 +204,10 @@ class Merger:
         for clock_records in filter(len, self.db.backend.clock_records.copy().values()):
             old = (record for record in clock_records.scan() if record._stamp < limit)
             while batch := list(islice(old, BATCH_SIZE)):
-                self._drop(clock_records, batch)
+                self.drop(clock_records, batch)
         self._collected_to = limit
 
-    def _drop(self, collection: EmbeddedCollection, documents: Sequence[Document]) -> None:
+    def drop(self, collection: EmbeddedCollection, documents: Sequence[Document]) -> None:
         """Delete the documents that are unchanged, without writing tombstones."""
         ops = [("delete", collection, each.id, None, None, each._stamp) for each in documents]
         try:
@@ -215,26 +215,7 @@ class Merger:
         except ConflictError:
             if len(documents) > 1:
                 for each in documents:
-                    self._drop(collection, [each])
-
-    def install(self, source: Merger) -> None:
-        """Merge another node's snapshot, preserving the local writes that it has not received."""
-        self.arrange(source.db.layout())
-        for name in self.db.numbers:
-            theirs = source.db.documents(name)
-            writes = source.writes(name)
-            while batch := list(islice(writes, BATCH_SIZE)):
-                self.merge_rows(name, batch)
-            self._drop_deleted(name, theirs, source.watermarks)
-        for node, clock in source.watermarks.items():
-            self.watermarks[node] = max(clock, self.watermarks.get(node, 0))
-        self.applied, self.members = source.applied, source.members
-        self.horizon = max(self.horizon, source.horizon)
-        # The source's unsent rewrites may have superseded this node's unsent writes.
-        for marker in source.db.own.scan(prefix=MARKERS):
-            self.db.own.put(marker.id, marker.fields)
-        self.chunks.copy_from(source.db.own)
-        self.store()
+                    self.drop(collection, [each])
 
     def writes(self, name: str) -> Iterator[Write]:
         """Yield the last write of every document and tombstone in a collection."""
@@ -248,27 +229,6 @@ class Merger:
             for tombstone in (each for each, document in zip(batch, found) if document is None):
                 clock, node = clock_of(None, tombstone, self.name)
                 yield Write(tombstone.id, clock, node)
-
-    def _drop_deleted(
-        self, name: str, theirs: EmbeddedCollection, watermarks: Mapping[str, int]
-    ) -> None:
-        """Delete the documents that are missing from a snapshot because they were deleted.
-
-        A document beyond the snapshot's watermark for its origin is kept, because it has not
-        reached that node yet. It was written here, or came with a snapshot from its origin.
-        """
-        collection, clock_records = self.db.documents(name), self.db.clock_records(name)
-        documents = collection.scan()
-        while batch := list(islice(documents, BATCH_SIZE)):
-            ids = [each.id for each in batch]
-            old = []
-            for document, record, their_document in zip(
-                batch, clock_records.get_many(ids), theirs.get_many(ids)
-            ):
-                clock = clock_of(document, record, self.name)
-                if their_document is None and is_delivered(clock, watermarks):
-                    old.append(document)
-            self._drop(collection, old)
 
 
 def write_row(document: Document, clock: int, node: str) -> WriteRow:

@@ -10,30 +10,26 @@ from __future__ import annotations
 
 import os
 import re
-import shutil
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from functools import partial
-from glob import escape as glob_escape
-from glob import glob
 from itertools import filterfalse, islice
 from typing import Any
 
 from velocity._core.engine import Engine
 from velocity.py.api.methods import MERGE
-from velocity.py.backup.restore import restore
 from velocity.py.cluster.raft.entries import CallBatch, unpack
 from velocity.py.cluster.raft.log import LogEntry
-from velocity.py.cluster.raft.members import APPLIED, EVENTUAL_META, REPLICA_META, Members
+from velocity.py.cluster.raft.members import EVENTUAL_META, Members
 from velocity.py.cluster.state.catalog_cursor import CatalogCursor, find_collection
 from velocity.py.cluster.state.chunks import merge_arguments
 from velocity.py.cluster.state.eventual import EventualConfig, EventualDatabase, Layout
 from velocity.py.cluster.state.last_write_wins import BATCH_SIZE, Merger, write_row
 from velocity.py.cluster.state.outbox import Payload
 from velocity.py.cluster.state.replica import BY_ID, Replica, Reply, Supervisor, is_merge
-from velocity.py.cluster.state.snapshots import Snapshot, SnapshotSink
+from velocity.py.cluster.state.snapshot_source import SnapshotSource
+from velocity.py.cluster.state.snapshots import Sink, Snapshots, remove_leftovers
 from velocity.py.records.enums import Consistency
-from velocity.py.runtime.files import retry_interrupted
 from velocity.py.wire.values import encoded
 
 _MERGE = MERGE.encode()
@@ -60,13 +56,12 @@ class DocumentStateMachine:
         """Open the state of the node `name`. The other arguments are those of Replica."""
         self._on_applied, self._settings, self.name = applied, settings, name
         self._directory = os.path.join(data_dir, "eventual")
-        self._snapshot: Snapshot | None = None
         # Incremented whenever the log may have changed the set of eventual collections.
         self._catalog_version = 0
         # The last merge call from this node: catalog version, call, arguments without writes.
         self._last_sent: tuple[int, bytes, list[Any]] = 0, b"", []
         self._unpacked: tuple[bytes | None, CallBatch | None] = None, None  # by `is_quick`
-        self.release_snapshot()
+        remove_leftovers(data_dir)
         self.replica = Replica(
             os.path.join(data_dir, "replicated"), settings, members, start, self._on_batch_applied
         )
@@ -76,6 +71,8 @@ class DocumentStateMachine:
             self.replica.close()
             raise
         self.merger = Merger(self.eventual, name)
+        open_copy = partial(self._open, name="")
+        self.snapshots = Snapshots(data_dir, self.replica, self.eventual, open_copy)
         self._arranged = CatalogCursor(self.replica.engine)  # at the last `arrange`
         self._follow_catalog()
         if not self.merger.applied[0]:
@@ -106,6 +103,7 @@ class DocumentStateMachine:
 
     def close(self) -> None:
         with closing(self.replica), closing(self.eventual):
+            self.snapshots.close()
             if not self.eventual.closed:
                 self.merger.store()
 
@@ -253,7 +251,7 @@ class DocumentStateMachine:
         # After a crash or a snapshot, the replica may be ahead, or in the middle of an entry.
         tip = self.replica.history.tip
         exact = self.replica.applied[0] == index and tip.begun == tip.applied
-        return self.checksum() if exact else None
+        return self.checksum() if exact and not self.is_discarded else None
 
     def set_clock(self, now_ns: int) -> None:
         """Set the cluster's time, at which reads of the replica evaluate expiry."""
@@ -267,34 +265,8 @@ class DocumentStateMachine:
         self.eventual.flush()
         self.replica.flush()
 
-    def snapshot(self, first: int) -> Snapshot | None:
-        """Return the snapshot, or None while a background thread is still creating it."""
-        snapshot = self._snapshot
-        if (
-            snapshot is None
-            or snapshot.failed
-            or (snapshot.at is not None and snapshot.obsolete)
-            or (snapshot.at is not None and snapshot.at[0] < first)
-        ):
-            parts = [(self.replica.db, REPLICA_META), (self.eventual, EVENTUAL_META)]
-            self._snapshot = Snapshot(parts, f"{self._directory}.snapshot")
-            return None
-        return snapshot if snapshot.at is not None else None
-
-    def release_snapshot(self) -> None:
-        """Delete the files of outgoing and incoming snapshots."""
-        snapshot, self._snapshot = self._snapshot, None
-        if snapshot is not None and snapshot.at is None and not snapshot.failed:
-            self._snapshot = snapshot  # still being created: keep it for the next transfer
-            return
-        for path in glob(f"{glob_escape(self._directory)}.[sc]*"):
-            retry_interrupted(os.unlink, path)
-
-    def discard_snapshots(self) -> None:
-        """Also delete the directories of an installation that has failed."""
-        self.release_snapshot()
-        for directory in (self._directory, self.replica.directory):
-            shutil.rmtree(f"{directory}.new", ignore_errors=True)
+    def snapshot(self, streamed: bool) -> SnapshotSource:
+        return self.snapshots.source(streamed)
 
     def reload(self) -> None:
         """Continue from the stored state, after an engine has rejected a batch for lack of space.
@@ -308,26 +280,18 @@ class DocumentStateMachine:
         self._arranged = CatalogCursor(self.replica.engine)
         self._follow_catalog()
 
-    def snapshot_sink(self) -> SnapshotSink:
-        return SnapshotSink(f"{self._directory}.coming")
+    @property
+    def is_discarded(self) -> bool:
+        return self.replica.is_discarded
 
-    def install_snapshot(self, sink: SnapshotSink) -> None:
-        """Install another node's snapshot, preserving the local writes that are not yet sent."""
-        replicated, eventual = sink.parts()
-        staging = f"{self._directory}.new"
-        shutil.rmtree(staging, ignore_errors=True)
-        restore(eventual, staging)
-        source = self._open(staging, "")
-        try:
-            self.merger.install(Merger(source, source.own[APPLIED]["node"]))
-        finally:
-            source.close()
-        shutil.rmtree(staging)
-        self._catalog_version += 1
-        self.replica.install(replicated)
-        self._arranged = CatalogCursor(self.replica.engine)
+    def snapshot_sink(self, streamed: bool) -> Sink:
+        return self.snapshots.sink(streamed, self.merger)
+
+    def install_snapshot(self, sink: Sink) -> None:
+        sink.install()
         self.eventual.backend.alone = len(self.members.all) == 1
-        if (outgoing := self._snapshot) is not None:
-            outgoing.obsolete = True
-        self.eventual.flush()
-        self.release_snapshot()
+
+    def close_sink(self, sink: Sink) -> None:
+        self.snapshots.close_sink(sink)
+        self._catalog_version += 1  # the sink may have arranged the eventual collections
+        self._arranged = CatalogCursor(self.replica.engine)

@@ -26,6 +26,7 @@ from velocity._core.engine import (
     set_applying,
     set_engine_time,
     skip_collection_numbers,
+    use_portable_sizes,
 )
 from velocity._core.errors import (
     DatabaseClosedError,
@@ -55,10 +56,12 @@ from velocity.py.cluster.state.queues import (
     sequences_of,
 )
 from velocity.py.cluster.state.replica_backend import (
+    DISCARDED,
     ReplicaBackend,
     ReplicaConfig,
     remove_replaced,
     stage,
+    stage_discarded,
     swap,
 )
 from velocity.py.cluster.state.sequences import (
@@ -153,6 +156,7 @@ class Replica:
         self._swapping = threading.Lock()  # held while a snapshot replaces the engine
         self._in_entry = threading.Lock()  # held while the batches of an entry are applied
         self._swaps = 0  # the number of those that have completed
+        self.is_discarded = False  # it has no documents until a snapshot is installed
         self.history = History(self.reading)
         remove_replaced(directory)
         self._open((start, members))
@@ -218,6 +222,7 @@ class Replica:
         self.history.advance(Tip(db, meta, at["first"], *end))
         self.members: Members = Members.from_dict(meta[MEMBERS].fields)
         self.applied: tuple[int, int] = at["index"], at["term"]
+        self.is_discarded = DISCARDED in at
 
     def _state(self, calls: int = 0, **more: Any) -> dict[str, Any]:
         """Return the fields of the marker."""
@@ -338,6 +343,7 @@ class Replica:
             self._step_back(batch.time)
         self._clock = max(batch.time, self._clock)
         self.queues.follow_version(batch.version)
+        use_portable_sizes(capabilities.PORTABLE_SIZES.is_in(batch.version))
         try:
             while len(replies) < len(batch.calls):
                 if supervisor is None and not is_of_queue(batch.calls[len(replies)]):
@@ -352,6 +358,7 @@ class Replica:
                 self.queues.progress = None  # also if the interrupted call was skipped
             self._finish(batch)
         finally:
+            use_portable_sizes(False)
             self._marker.set(None)
         return replies
 
@@ -430,8 +437,18 @@ class Replica:
     def reading(self, function: Callable[[VelocityDB], T]) -> T:
         """Return `function(db)`. If a snapshot replaces the replica, wait and call it again.
 
-        Raises UnavailableError if that takes longer than the timeout.
+        Raises UnavailableError if that takes longer than the timeout, or the replica is discarded.
         """
+        try:
+            return self.inspecting(function)
+        finally:
+            if self.is_discarded:  # perhaps since the caller's read barrier
+                raise UnavailableError(
+                    "this node is being rebuilt from a snapshot. Use another node", "not-applied"
+                )
+
+    def inspecting(self, function: Callable[[VelocityDB], T]) -> T:
+        """Like `reading`, for a function that needs only the catalog or the engine."""
         attempts = None  # most calls need none
         while attempts is None or attempts.begin():
             swaps = self._swaps
@@ -519,7 +536,7 @@ class Replica:
         return 0 if found is None else found._stamp
 
     def flush(self) -> None:
-        self.reading(VelocityDB.flush)
+        self.inspecting(VelocityDB.flush)
 
     def has_expired(self) -> bool:
         return not self.is_swapping and has_expired(self.engine)
@@ -527,6 +544,17 @@ class Replica:
     def install(self, backup: str) -> None:
         """Replace the state with that of a backup, atomically with respect to crashes."""
         stage(backup, self.directory)
+        self.install_staged()
+
+    def discard(self) -> None:
+        """Free the space of all documents. No entry can be applied until the next `install`."""
+        if self.engine.stats()["documents"] > len(self._meta):
+            stage_discarded(self.db, self.directory)
+            self.is_discarded = True
+            self.install_staged()
+
+    def install_staged(self) -> None:
+        """Like `install`, for a replacement that is already built (replica_backend.py)."""
         self._replace_engine(swap)
         remove_replaced(self.directory)
 

@@ -12,12 +12,13 @@ from velocity._core.errors import ConsistencyError
 from velocity.py.api.collection import Collection
 from velocity.py.cluster.raft.members import MEMBERS, Members, is_internal
 
+PREFIX = "local/"  # of the ids of the documents
 NAME_MAX = 255  # bytes of a collection's name
 
 
 def reservation(node: str, name: str) -> str:
     """Return the id of the document."""
-    return f"local/{node}/{name}"
+    return f"{PREFIX}{node}/{name}"
 
 
 def reject_if_reserved(meta: Collection, name: str) -> None:

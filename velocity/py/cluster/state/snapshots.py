@@ -1,111 +1,95 @@
-"""Snapshot files: backups of a node's engines, which are sent in chunks."""
+"""The Raft snapshots that a node is sending and receiving, and the files that they leave."""
 
 from __future__ import annotations
 
-import contextlib
 import os
+import secrets
 import shutil
-import struct
-import threading
-from collections.abc import Sequence
-from typing import Any
+from collections.abc import Callable
+from contextlib import suppress
+from glob import escape as glob_escape
+from glob import glob
 
-from velocity._core.loggers import logger
-from velocity.py.api.database import VelocityDB
-from velocity.py.backup.create import open_backup
-from velocity.py.cluster.raft.members import APPLIED
-from velocity.py.embedded.backend import engine_of
-from velocity.py.embedded.collection import direct
+from velocity._core.errors import UnavailableError
+from velocity.py.cluster.raft.members import APPLIED, EVENTUAL_META, REPLICA_META
+from velocity.py.cluster.state.eventual import EventualDatabase
+from velocity.py.cluster.state.last_write_wins import Merger
+from velocity.py.cluster.state.replica import Replica
+from velocity.py.cluster.state.snapshot_files import FileSink, write_backups
+from velocity.py.cluster.state.snapshot_source import SnapshotSource
+from velocity.py.cluster.state.snapshot_stream import StreamSink, write_stream
 from velocity.py.runtime.files import retry_interrupted
 
-CHUNK_SIZE = 1 << 20  # bytes
-_SIZE = struct.Struct("<Q")  # the size that precedes each backup
+Sink = StreamSink | FileSink
 
 
-def _read_applied(path: str, meta: str) -> tuple[int, int]:
-    """Return the applied index and term that are stored in a backup."""
-    with open_backup(path) as reader, VelocityDB() as memory:
-        found = memory.create_collection(meta)
-        numbers = [number for number, name, *_ in reader.collections() if name == meta]
-        reader.load(engine_of(memory), {numbers[0]: direct(found)})
-        at = found[APPLIED]
-        return at["index"], at["term"]
-
-
-class Snapshot(Sequence[bytes]):
-    """Concatenated backups, which a background thread creates.
-
-    Each of `parts` is a database, and the collection with its applied index.
-    """
-
-    def __init__(self, parts: Sequence[tuple[VelocityDB, str]], path: str) -> None:
-        self._parts, self._path = parts, path
-        self.at: tuple[int, int] | None = None  # index and term; None until it is complete
-        self.failed = False
-        self.obsolete = False  # the state that it is of has been replaced
-        self._size = 0
-        threading.Thread(target=self._run, name="velocity-snapshot", daemon=True).start()
-
-    def _run(self) -> None:
-        try:
-            self._write()
-        except Exception as error:  # a full disk, or a closed database
-            self.failed = True
-            logger.warning(
-                "%s: cannot create the snapshot that another node needs to catch up: %s",
-                self._path,
-                error,
-            )
-
-    def _write(self) -> None:
-        positions = []
-        part = f"{self._path}.part"
-        with open(self._path, "wb") as file:
-            for db, meta in self._parts:
-                db.backup(part)
-                db.flush()  # local writes that another node receives must not be lost here
-                positions.append(_read_applied(part, meta))
-                file.write(_SIZE.pack(os.path.getsize(part)))
-                with open(part, "rb") as backup:
-                    shutil.copyfileobj(backup, file)
-                retry_interrupted(os.unlink, part)
-            self._size = file.tell()
-        self.at = min(positions)  # a part that is further ahead skips the entries it already has
-
-    def __len__(self) -> int:
-        return max(1, -(-self._size // CHUNK_SIZE))
-
-    def __getitem__(self, part: Any) -> Any:
-        with open(self._path, "rb") as file:
-            file.seek(part * CHUNK_SIZE)
-            return file.read(CHUNK_SIZE)
-
-
-class SnapshotSink:
-    """Stores the chunks of an incoming snapshot."""
-
-    def __init__(self, path: str) -> None:
-        self.path = path
-        self._count = 0
-        with contextlib.suppress(FileNotFoundError):
+def remove_leftovers(data_dir: str) -> None:
+    """Delete the files and directories of interrupted transfers, also those of older releases."""
+    for path in glob(os.path.join(glob_escape(data_dir), "eventual.[sc]*")):
+        with suppress(FileNotFoundError):
             retry_interrupted(os.unlink, path)
+    for name in ("eventual.new", "replicated.new"):
+        shutil.rmtree(os.path.join(data_dir, name), ignore_errors=True)
 
-    def __len__(self) -> int:
-        return self._count
 
-    def parts(self) -> list[str]:
-        """Split the snapshot into one file per backup, and return their paths."""
-        paths: list[str] = []
-        with open(self.path, "rb") as file:
-            while head := file.read(_SIZE.size):
-                paths.append(f"{self.path}.{len(paths)}")
-                (remaining,) = _SIZE.unpack(head)
-                with open(paths[-1], "wb") as part:
-                    while remaining:
-                        remaining -= part.write(file.read(min(remaining, CHUNK_SIZE)))
-        return paths
+class Snapshots:
+    """Creates the sources and sinks of a node. `open_eventual` opens a temporary database."""
 
-    def append(self, chunk: bytes) -> None:
-        with open(self.path, "ab") as file:
-            file.write(chunk)
-        self._count += 1
+    def __init__(
+        self,
+        data_dir: str,
+        replica: Replica,
+        eventual: EventualDatabase,
+        open_eventual: Callable[[str], EventualDatabase],
+    ) -> None:
+        self._data_dir, self._directory = data_dir, os.path.join(data_dir, "eventual")
+        self._replica, self._eventual, self._open_eventual = replica, eventual, open_eventual
+        self._sources: list[SnapshotSource] = []
+        self._sinks: list[Sink] = []  # the last may be receiving, and the others await `close`
+        self._follows_feed = False  # for the next stream
+        self._lacks_space = False  # the disk has filled while a snapshot was being received
+
+    def source(self, streamed: bool) -> SnapshotSource:
+        source = SnapshotSource(self._stream if streamed else self._back_up, self._eventual.flush)
+        self._sources = [*(each for each in self._sources if each.thread.is_alive()), source]
+        return source
+
+    def _stream(self, out: SnapshotSource) -> None:
+        merged = self._eventual.own[APPLIED]
+        out.at = min(self._replica.applied, (merged["index"], merged["term"]))
+        follows_feed, self._follows_feed = self._follows_feed, False
+        if not write_stream(out, self._replica.engine, self._eventual, follows_feed):
+            self._follows_feed = not follows_feed  # which retains no old versions on the disk
+            raise UnavailableError("too much was written during its transfer", "not-applied")
+
+    def _back_up(self, out: SnapshotSource) -> None:
+        parts = [(self._replica.db, REPLICA_META), (self._eventual, EVENTUAL_META)]
+        write_backups(out, parts, f"{self._directory}.snapshot-{secrets.token_hex(4)}")
+
+    def sink(self, streamed: bool, merger: Merger) -> Sink:
+        sink: Sink
+        if streamed:
+            sink = StreamSink(self._replica, merger, self._lacks_space)
+        else:
+            sink = FileSink(self._replica, merger, self._directory, self._open_eventual)
+        self._sinks.append(sink)
+        return sink
+
+    def close_sink(self, sink: Sink) -> None:
+        sink.close()
+        self._sinks.remove(sink)
+        self._lacks_space = False
+
+    def on_disk_full(self) -> None:
+        """End all transfers. Raft must have stopped."""
+        self._lacks_space = self._lacks_space or bool(self._sinks)
+        self.close()
+
+    def close(self) -> None:
+        """End all transfers, and delete their files. Raft must have stopped."""
+        for source in self._sources:
+            source.close()
+            source.thread.join()
+        while self._sinks:
+            self._sinks.pop().close()
+        remove_leftovers(self._data_dir)
