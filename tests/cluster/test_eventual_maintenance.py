@@ -10,7 +10,7 @@ import pytest
 import velocity
 from support.cluster.clusters import Cluster
 from support.waiting import DEADLINE, eventually
-from velocity.py.cluster.state.outbox import WATERMARK
+from velocity.py.cluster.state.last_write_wins import WATERMARK
 from velocity.py.embedded import evolve
 
 pytestmark = pytest.mark.slow

@@ -9,6 +9,7 @@
  * known to take effect, and the tree can be evicted like any other. Its entries then go straight to
  * the write buffer, which the checkpointer sorts into runs. */
 #include "base/pace.h"
+#include "base/step_work.h"
 #include "checkpoint/bulk_load.h"
 #include "checkpoint/checkpoint.h"
 #include "checkpoint/index_build.h"
@@ -27,11 +28,13 @@
 #define STEP_MARKS 4096u              /* marked */
 #define STEP_PENDING 1024u            /* indexed from their staged keys */
 #define STEP_BYTES ((size_t)8 << 20)  /* of records and entries; ends a step early */
+#define ENTRY_BYTES 128u              /* of a record that cost as much as an entry */
+#define MARKS_PER_DOCUMENT 32u        /* marks that cost as much as indexing a document */
 #define PREFETCH_AHEAD 8u             /* prefetch distance */
 #define FLUSH_POLL_US 1000
 #define FLUSH_POLLS 250u              /* before the build flushes the write buffer itself */
 
-typedef struct {
+struct index_grower {
     vel_engine *e;
     vel_index *ix;
     index_pending pending;
@@ -44,8 +47,12 @@ typedef struct {
     bulk_load entries;
     size_t step_bytes;        /* size of the records and entries of this step */
     uint32_t flush_polls;     /* since the write buffer last had space */
+    bool begun, all_listed;
+    size_t staged_at;         /* the staged documents before it are indexed */
+    uint64_t documents, bytes;  /* the work that is done */
     vel_error *error;
-} grower;
+};
+typedef index_grower grower;
 
 /* A pending document that was read. It is followed by its index_key_spans and their bytes. */
 typedef struct {
@@ -108,6 +115,8 @@ static vel_status find_keys(grower *g, const uint8_t *record, uint64_t *hash) {
     record_read(record, &r);
     *hash = engine_hash(g->e, r.id, r.id_size);
     vel_status status = index_keys_of(g->ix, r.body, r.body_size, &g->keys, g->error);
+    g->documents++;
+    g->bytes += r.body_size + (status ? 0 : g->keys.count * ENTRY_BYTES);
     return status ? index_name_document(status, record, g->error) : VEL_OK;
 }
 
@@ -116,6 +125,7 @@ static vel_status find_keys(grower *g, const uint8_t *record, uint64_t *hash) {
 static vel_status mark_listed(grower *g, size_t count) {
     vel_status status = buffer_reserve(&g->listed, g->listed.size);
     radix_item *items = (radix_item *)(void *)g->listed.data;
+    g->documents += count / MARKS_PER_DOCUMENT;
     if (!status && count) radix_sort(items, items + count, count);
     for (size_t i = 0; i < count && !status; i++) {
         uint64_t header = items[i].value;
@@ -145,23 +155,25 @@ static vel_status add_listed(grower *g, size_t count) {
     return status ? status : bulk_load_insert(&g->entries, g->ix);
 }
 
-/* Extend the index to the next tags. Sets *done when it covers all. */
-static vel_status list_some(grower *g, bool *done) {
+/* Extend the index to the next tags. */
+static vel_status list_some(grower *g) {
     vel_index *ix = g->ix;
     vel_status status = begin_step(g);
     bool marks = atomic_get_acquire(&g->e->has_cold);
     uint64_t at_once = marks ? STEP_MARKS : STEP_DOCUMENTS;
     uint64_t left = at_once + pace_catch_up(&g->pace, ix->collection->documents, PACE_GAIN);
-    for (; !status && !*done && left >= at_once && g->step_bytes < STEP_BYTES; left -= at_once) {
+    while (!status && !g->all_listed && left >= at_once && g->step_bytes < STEP_BYTES) {
         uint64_t tag = ix->covered;
         status =
             log_scan_list(g->e, ix->collection, &tag, TABLE_TAGS, at_once, &g->listed, g->error);
         size_t count = g->listed.size / sizeof(radix_item);
         if (!status) status = marks ? mark_listed(g, count) : add_listed(g, count);
         ix->covered = tag;
-        *done = tag == TABLE_TAGS;
+        g->all_listed = tag == TABLE_TAGS;
+        left -= at_once;
     }
     g->pace.backlog += left;
+    if (g->all_listed) g->pace = (vel_pace){0};
     return end_step(g, status);
 }
 
@@ -196,7 +208,7 @@ static vel_status stage_some(grower *g) {
     if (!status) status = log_scan_select(&g->pending.marks->addresses, &g->sizes, &g->addresses);
     epoch_slot *pin = epoch_pin_take();
     commit_lock_release(&e->commit_lock);
-    g->staged.size = 0;
+    g->staged.size = g->staged_at = 0;
     if (!status)
         status = log_scan_read(e, g->ix->collection, &g->addresses, &g->sizes, stage, g, g->error);
     epoch_pin_give(pin);
@@ -241,8 +253,9 @@ static vel_status add_staged(grower *g, staged_document *d) {
     return bulk_load_add(&g->entries, g->ix, &keys, d->hash);
 }
 
-/* Take one step, from the offset *at of the staged documents. */
-static vel_status add_some(grower *g, size_t *at) {
+/* Index the next staged documents. */
+static vel_status add_some(grower *g) {
+    size_t *at = &g->staged_at;
     vel_status status = begin_step(g);
     uint64_t count =
         STEP_PENDING + pace_catch_up(&g->pace, collection_changes(g->ix->collection), PACE_GAIN);
@@ -258,36 +271,42 @@ static vel_status add_some(grower *g, size_t *at) {
 
 /* --- the build -------------------------------------------------------------------------------- */
 
-static vel_status build(grower *g) {
-    vel_status status = VEL_OK;
-    await_flush(g, true);
-    for (bool done = false; !status && !done;) status = list_some(g, &done);
-    g->pace = (vel_pace){0};
-    while (!status && !(status = stage_some(g)) && g->staged.size)
-        for (size_t at = 0; !status && at < g->staged.size;) status = add_some(g, &at);
+index_grower *index_grower_open(vel_engine *e, vel_index *ix) {
+    grower *g = calloc(1, sizeof *g);
+    if (!g || !(g->pending.marks = marks_open(e, ix->collection, false))) {
+        free(g);
+        return NULL;
+    }
+    g->e = e;
+    g->ix = ix;
+    ix->pending = &g->pending;
+    index_keys_open(&g->keys);
+    return g;
+}
+
+vel_status index_grow(index_grower *g, uint64_t *work, vel_error *error) {
+    uint64_t before = step_work(g->documents, g->bytes);
+    vel_status status;
+    g->error = error;
+    if (!g->begun) await_flush(g, true);
+    g->begun = true;
+    if (!g->all_listed) status = list_some(g);
+    else if (g->staged_at < g->staged.size) status = add_some(g);
+    else if (!(status = stage_some(g)) && !g->staged.size) status = VEL_END;
+    *work += step_work(g->documents, g->bytes) - before;
     return status;
 }
 
-vel_status index_grow(vel_engine *e, vel_index *ix, vel_error *error) {
-    grower g = {.e = e, .ix = ix, .error = error};
-    commit_lock_take(&e->commit_lock);
-    g.pending.marks = marks_open(e, ix->collection, false);
-    if (g.pending.marks) ix->pending = &g.pending;
-    commit_lock_release(&e->commit_lock);
-    if (!g.pending.marks) return VEL_E_NOMEM;
-    index_keys_open(&g.keys);
-    vel_status status = build(&g);
-    commit_lock_take(&e->commit_lock);
-    if (status) index_remove(e, ix);
-    ix->pending = NULL;
-    marks_close(g.pending.marks, true);
-    commit_lock_release(&e->commit_lock);
-    integer_set_free(&g.pending.shared_tags);
-    integer_set_free(&g.pending.hashes);
-    buffer_free(&g.listed);
-    buffer_free(&g.addresses);
-    buffer_free(&g.staged);
-    index_keys_free(&g.keys);
-    bulk_load_free(&g.entries);
-    return status;
+void index_grower_close(index_grower *g) {
+    g->ix->pending = NULL;
+    marks_close(g->pending.marks, true);
+    index_conflict_free(g->pending.rejection.conflict);
+    integer_set_free(&g->pending.shared_tags);
+    integer_set_free(&g->pending.hashes);
+    buffer_free(&g->listed);
+    buffer_free(&g->addresses);
+    buffer_free(&g->staged);
+    index_keys_free(&g->keys);
+    bulk_load_free(&g->entries);
+    free(g);
 }

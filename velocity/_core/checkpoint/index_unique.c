@@ -8,23 +8,30 @@
 #include "keydir/evict.h"
 #include "keydir/partition.h"
 #include "keydir/read.h"
-#include "write/apply.h"
 
 #define STEP_ENTRIES 1024u  /* entries read per acquisition of commit_lock, without writers */
-
-typedef struct {
-    vel_engine *e;
-    vel_index *ix;
-    vel_buffer cold;   /* buffer for a cold record */
-    vel_pace pace;
-    uint64_t left;     /* entries that the step may still read; commit_lock is held unless 0 */
-    vel_error *error;
-} search;
+#define ENTRIES_PER_DOCUMENT 8u  /* entries that cost as much to compare as a document to index */
 
 typedef struct {
     index_conflict *first, **last;
     size_t count;
 } conflicts;
+
+struct index_search {
+    vel_engine *e;
+    vel_index *ix;
+    vel_buffer cold;   /* buffer for a cold record */
+    vel_pace pace;
+    uint64_t left;     /* entries that the step may still read; commit_lock is held unless 0 */
+    index_cursor cursor;
+    vel_buffer keys;
+    uint8_t last[INDEX_KEY_MAX];  /* the key before the cursor */
+    uint32_t last_size;
+    uint64_t last_hash;           /* of a document with that key; a live one, if there is any */
+    conflicts found;
+    vel_error *error;
+};
+typedef index_search search;
 
 /* Take commit_lock, unless a step holds it. */
 static void begin_step(search *w) {
@@ -124,58 +131,59 @@ static vel_status scan(search *w, index_cursor *cursor, uint64_t *hashes, size_t
     return status;
 }
 
-/* Compare adjacent entries across the whole index. Documents with the same key are consecutive, but
- * include expired ones, which do not conflict. */
-static vel_status find_conflicts(search *w, conflicts *found) {
-    index_cursor cursor;
-    uint64_t hashes[INDEX_SLICE], last_hash = 0;
-    uint8_t last[INDEX_KEY_MAX];
-    uint32_t last_size = UINT32_MAX;
-    vel_buffer keys = {0};
+/* Compare the next adjacent entries. Documents with the same key are consecutive, but include
+ * expired ones, which do not conflict. Returns VEL_END after the last. */
+static vel_status compare_some(search *w, uint64_t *work) {
+    uint64_t hashes[INDEX_SLICE];
     size_t count;
-    vel_status status;
     int64_t now = engine_now(w->e);
-    index_cursor_open(&cursor, w->ix, NULL, 0, NULL, 0, false);
-    while (!(status = scan(w, &cursor, hashes, &count, &keys)) && count) {
-        const uint8_t *at = keys.data;
-        for (size_t i = 0; i < count && !status && found->count < INDEX_CONFLICTS_MAX; i++) {
-            uint32_t size = load_u32(at);
-            bool keep_last = size == last_size && memcmp(last, at + 4, size) == 0;
-            if (keep_last)
-                status = add_conflict(w, last, size, last_hash, hashes[i], now, found, &keep_last);
-            memcpy(last, at + 4, size);
-            last_size = size;
-            if (!keep_last) last_hash = hashes[i];
-            at += 4 + size;
-        }
-        keys.size = 0;
-        if (!status && !w->left) status = index_build_limits(w->e);
-        if (status || found->count == INDEX_CONFLICTS_MAX) break;
+    w->keys.size = 0;
+    vel_status status = scan(w, &w->cursor, hashes, &count, &w->keys);
+    if (status || !count) return status ? status : VEL_END;
+    *work += count / ENTRIES_PER_DOCUMENT;
+    const uint8_t *at = w->keys.data;
+    for (size_t i = 0; i < count && !status; i++) {
+        uint32_t size = load_u32(at);
+        bool keep_last = size == w->last_size && memcmp(w->last, at + 4, size) == 0;
+        if (keep_last)
+            status =
+                add_conflict(w, w->last, size, w->last_hash, hashes[i], now, &w->found, &keep_last);
+        memcpy(w->last, at + 4, size);
+        w->last_size = size;
+        if (!keep_last) w->last_hash = hashes[i];
+        if (!status && w->found.count == INDEX_CONFLICTS_MAX) status = VEL_END;
+        at += 4 + size;
     }
+    return status;
+}
+
+index_search *index_search_open(vel_engine *e, vel_index *ix) {
+    search *w = calloc(1, sizeof *w);
+    if (!w) return NULL;
+    w->e = e;
+    w->ix = ix;
+    w->last_size = UINT32_MAX;
+    w->found.last = &w->found.first;
+    index_cursor_open(&w->cursor, ix, NULL, 0, NULL, 0, false);
+    return w;
+}
+
+vel_status index_search_step(index_search *w, uint64_t *work, vel_error *error) {
+    vel_status status;
+    w->error = error;
+    do status = compare_some(w, work);
+    while (!status && w->left);
     advance_step(w, w->left);
-    buffer_free(&keys);
-    return status;
+    if (status != VEL_END || !w->found.count) return status ? status : index_build_limits(w->e);
+    index_conflict *first = w->found.first;
+    w->found = (conflicts){NULL, &w->found.first, 0};
+    return index_refuse(w->ix, first, error);
 }
 
-vel_status index_build_status(const vel_engine *e, const vel_index *ix) {
-    engine_requires_lock(e);
-    if (atomic_get_relaxed(&e->closing)) return VEL_E_CLOSED;
-    /* A dropped collection frees its documents before its indexes. */
-    return index_state_of(ix) == INDEX_DROPPED || ix->collection->dropped ? VEL_NOT_FOUND : VEL_OK;
-}
-
-vel_status index_check_unique(vel_engine *e, vel_index *ix, bool committed, vel_error *error) {
-    search w = {.e = e, .ix = ix, .error = error};
-    conflicts found = {NULL, &found.first, 0};
-    commit_lock_take(&e->commit_lock);
-    if (index_state_of(ix) != INDEX_DROPPED) atomic_set_release(&ix->state, INDEX_CHECKING);
-    commit_lock_release(&e->commit_lock);
-    /* A rolled-back write would stay in an index that covered its document only after the write. */
-    vel_status status = engine_wait_synced(e, atomic_get_acquire(&e->log.seq), error);
-    if (status || !ix->unique || committed) return status;
-    status = find_conflicts(&w, &found);
-    buffer_free(&w.cold);
-    if (!status && found.count) return index_refuse(ix, found.first, error);
-    index_conflict_free(found.first);
-    return status;
+void index_search_close(index_search *w) {
+    if (!w) return;
+    index_conflict_free(w->found.first);
+    buffer_free(&w->keys);
+    buffer_free(&w->cold);
+    free(w);
 }

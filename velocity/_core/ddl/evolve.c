@@ -1,6 +1,7 @@
 /* evolve.c: see evolve.h. */
 #include "ddl/evolve.h"
 
+#include "base/step_work.h"
 #include "db/engine.h"
 #include "db/rules.h"
 #include "keydir/read.h"
@@ -11,6 +12,7 @@
 #define REPORTED_MAX 5   /* documents listed in a report */
 #define FOUND_MAX 64     /* invalid documents after which a scan stops */
 #define FILL_BATCH 64
+#define CHECKS_PER_DOCUMENT 4u  /* checks that cost as much as indexing a document */
 #define ROUNDS_MAX 16    /* full scans while writers keep changing documents */
 
 vel_status evolve_begin(vel_engine *e, vel_collection *c, vel_schema *next) {
@@ -46,7 +48,9 @@ void evolve_end(vel_engine *e, vel_collection *c, bool take) {
 
 /* --- validating documents --------------------------------------------------------------------- */
 
-typedef struct {
+struct evolve_checker {
+    vel_engine *e;
+    vel_collection *c;
     const vel_schema *next;
     vel_index *const *indexes;
     size_t index_count;
@@ -54,8 +58,13 @@ typedef struct {
     index_keys keys;
     vel_buffer ids;          /* in the format of vel_rules.suspects */
     size_t count;
+    vel_walk walk;
+    int rounds;              /* the walks that have begun */
+    bool walking;
+    uint64_t documents, bytes;  /* that were examined */
     vel_error *error;
-} search;
+};
+typedef evolve_checker search;
 
 /* VEL_E_SCHEMA: the body violates `next`, or an index would reject its stored form. */
 static vel_status validate(search *s, const vel_record *r, vel_error *error) {
@@ -82,6 +91,8 @@ static vel_status visit_check(void *context, vel_engine *e, const uint8_t *recor
     search *s = context;
     vel_record r;
     record_read(record, &r);
+    s->documents++;
+    s->bytes += r.body_size;
     vel_status status = validate(s, &r, s->error);
     if (status != VEL_E_SCHEMA) return status;
     if ((status = put_text(&s->ids, r.id, r.id_size))) return status;
@@ -130,48 +141,85 @@ static vel_status report_all(vel_engine *e, vel_collection *c, search *s, const 
     return status;
 }
 
-/* Scan all documents, then recheck the invalid ones and the suspects with writers locked out.
- * *all_valid: no document violates `next`. */
-static vel_status check_once(vel_engine *e, vel_collection *c, search *s, bool *all_valid,
-                             vel_buffer *report) {
-    vel_rules *r = c->rules;
-    size_t reported = 0;
+static vel_status begin_round(search *s) {
+    vel_rules *r = s->c->rules;
+    if (s->rounds++ == ROUNDS_MAX)
+        return vel_fail(s->error, VEL_E_SCHEMA, 0, NULL, 0,
+                        "cannot change the schema: documents that violate it are being written "
+                        "faster than they can be checked. Try again");
     s->ids.size = s->count = 0;
-    commit_lock_take(&e->commit_lock);
+    s->walk = (vel_walk){.done = !s->next};
+    s->walking = !s->walk.done;
+    commit_lock_take(&s->e->commit_lock);
     r->suspects.size = 0;
     r->suspects_complete = true;
-    commit_lock_release(&e->commit_lock);
-    vel_walk walk = {.done = !r->next};
-    vel_status status = VEL_OK;
-    while (!status && !walk.done) status = engine_visit_next(e, c, &walk, visit_check, s, s->error);
-    bool all = status != VEL_END;
-    if (status == VEL_END) status = VEL_OK;
-    commit_lock_take(&e->commit_lock);
-    if (!status) status = engine_usable(e);
-    if (!status && collection_dropped(c)) status = VEL_NOT_FOUND;
-    if (!status) status = report_all(e, c, s, &s->ids, report, &reported);
-    if (!status) status = report_all(e, c, s, &r->suspects, report, &reported);
-    *all_valid = !status && !reported && all && r->suspects_complete;
-    if (*all_valid) r->both = true;
-    commit_lock_release(&e->commit_lock);
-    return status || !reported ? status : VEL_MISMATCH;
+    commit_lock_release(&s->e->commit_lock);
+    return VEL_OK;
 }
 
-vel_status evolve_check(vel_engine *e, vel_collection *c, vel_index *const *indexes, size_t count,
+/* After a walk, recheck the invalid documents and the suspects with writers locked out. Returns
+ * VEL_END if no document violates `next`, VEL_MISMATCH with a report, or VEL_OK if that is open. */
+static vel_status end_round(search *s, bool enforce, vel_buffer *report) {
+    vel_engine *e = s->e;
+    vel_rules *r = s->c->rules;
+    size_t reported = 0;
+    commit_lock_take(&e->commit_lock);
+    vel_status status = engine_usable(e);
+    if (!status && collection_dropped(s->c)) status = VEL_NOT_FOUND;
+    if (!status) status = report_all(e, s->c, s, &s->ids, report, &reported);
+    if (!status) status = report_all(e, s->c, s, &r->suspects, report, &reported);
+    if (!status && reported) status = VEL_MISMATCH;
+    if (!status && s->count < FOUND_MAX && r->suspects_complete) {
+        r->both = enforce;
+        status = VEL_END;
+    }
+    commit_lock_release(&e->commit_lock);
+    return status;
+}
+
+static vel_status check(search *s, uint64_t work, bool enforce, vel_index *const *indexes,
+                        size_t count, vel_buffer *report, vel_error *error) {
+    s->indexes = indexes;
+    s->index_count = count;
+    s->error = error;
+    vel_status status = s->rounds ? VEL_OK : begin_round(s);
+    while (!status && step_work(s->documents, s->bytes) / CHECKS_PER_DOCUMENT < work) {
+        if (s->walking) {
+            status = engine_visit_next(s->e, s->c, &s->walk, visit_check, s, error);
+            s->walking = !status && !s->walk.done;
+            if (status == VEL_END) status = VEL_OK;
+        } else if (!(status = end_round(s, enforce, report))) {
+            status = begin_round(s);
+        }
+    }
+    return status;
+}
+
+vel_status evolve_check(evolve_checker *k, vel_index *const *indexes, size_t count,
                         vel_buffer *report, vel_error *error) {
-    search s = {.next = c->rules->next, .indexes = indexes, .index_count = count, .error = error};
-    vel_status status = VEL_OK;
-    bool all_valid = false;
-    index_keys_open(&s.keys);
-    for (int round = 0; round < ROUNDS_MAX && !status && !all_valid; round++)
-        status = check_once(e, c, &s, &all_valid, report);
-    index_keys_free(&s.keys);
-    buffer_free(&s.stored);
-    buffer_free(&s.ids);
-    if (status || all_valid) return status;
-    return vel_fail(error, VEL_E_SCHEMA, 0, NULL, 0,
-                    "cannot change the schema: documents that violate it are being written faster "
-                    "than they can be checked. Try again");
+    return check(k, UINT64_MAX, true, indexes, count, report, error);
+}
+
+vel_status evolve_check_some(evolve_checker *k, uint64_t work, vel_index *const *indexes,
+                             size_t count, vel_buffer *report, vel_error *error) {
+    return check(k, work, false, indexes, count, report, error);
+}
+
+evolve_checker *evolve_checker_open(vel_engine *e, vel_collection *c) {
+    search *s = malloc(sizeof *s);
+    if (!s) return NULL;
+    *s = (search){.e = e, .c = c, .next = c->rules->next};
+    index_keys_open(&s->keys);
+    return s;
+}
+
+void evolve_checker_close(evolve_checker *k) {
+    if (!k) return;
+    walk_close(&k->walk);
+    index_keys_free(&k->keys);
+    buffer_free(&k->stored);
+    buffer_free(&k->ids);
+    free(k);
 }
 
 /* --- rewriting documents in their stored form ------------------------------------------------- */
@@ -180,6 +228,7 @@ typedef struct {
     vel_collection *c;
     const vel_schema *schema;
     vel_buffer ids;          /* those to rewrite next: u16 size, bytes */
+    vel_buffer *sizes;       /* of their bodies, or NULL */
     size_t count;
     uint64_t filled;
     vel_error *error;
@@ -192,6 +241,8 @@ static vel_status visit_fill(void *context, vel_engine *e, const uint8_t *record
     vel_status status = schema_fit(x->schema, r.body, r.body_size, SCHEMA_FILL, NULL, x->error);
     if (status != VEL_MISMATCH) return status;
     x->count++;
+    uint32_t size = r.body_size;
+    if (x->sizes && (status = buffer_append(x->sizes, &size, sizeof size))) return status;
     return put_text(&x->ids, r.id, r.id_size);
 }
 
@@ -239,5 +290,14 @@ vel_status evolve_fill(vel_engine *e, vel_collection *c, uint64_t *count, vel_er
     walk_close(&walk);
     buffer_free(&x.ids);
     *count = x.filled;
+    return status;
+}
+
+vel_status evolve_find_unfilled(vel_engine *e, vel_collection *c, const vel_schema *schema,
+                                vel_walk *walk, vel_buffer *ids, vel_buffer *sizes,
+                                vel_error *error) {
+    filler x = {.c = c, .schema = schema, .ids = *ids, .sizes = sizes, .error = error};
+    vel_status status = engine_visit_next(e, c, walk, visit_fill, &x, error);
+    *ids = x.ids;
     return status;
 }

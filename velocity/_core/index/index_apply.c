@@ -348,19 +348,48 @@ static vel_status plan_one(vel_engine *e, vel_index *ix, const index_write *w, u
     return status;
 }
 
-/* Plan a write to a growing index. Returns VEL_NOT_FOUND if the document is not pending. */
-static VEL_ONE_COPY vel_status plan_pending(vel_engine *e, vel_index *ix, index_write *w,
-                                            int64_t now, bool nonblock, vel_error *error) {
+/* Plan a write, unless it cannot affect the index. */
+VEL_INLINE vel_status plan_if_changed(vel_engine *e, vel_index *ix, index_write *w,
+                                      uint64_t changed, int64_t now, bool nonblock,
+                                      vel_error *error) {
+    if (!((ix->field_mask | ix->where_field_mask) & changed) && !(w->expired && ix->unique))
+        return VEL_OK;
+    /* Check once for all removals and blind insertions. */
+    if ((w->before.body || ix->tree.unloaded_count) && !w->no_collision)
+        w->no_collision = index_has_no_collision(w);
+    return plan_one(e, ix, w, changed, now, nonblock, error);
+}
+
+static vel_status plan_growing(vel_engine *e, vel_index *ix, index_write *w, uint64_t changed,
+                               int64_t now, bool nonblock, vel_error *error) {
     if (!(w->no_collision = index_has_no_collision(w)) && ix->pending->marks->addresses.count) {
         vel_status status = index_pending_share(ix->pending, table_tag(w->hash));
         if (!status) status = index_pending_admit(ix->pending, w->hash);
         if (status < 0) return status;
     }
     if (!w->block || !index_is_pending(ix, block_header(slab_at(&e->slab, w->block))))
-        return VEL_NOT_FOUND;
+        return plan_if_changed(e, ix, w, changed, now, nonblock, error);
     index_write insert = *w;
     insert.before = (index_body){0};
     return plan_one(e, ix, &insert, UINT64_MAX, now, nonblock, error);
+}
+
+/* Plan a write to an index that is being built. */
+static VEL_ONE_COPY vel_status plan_building(vel_engine *e, vel_index *ix, index_write *w,
+                                             uint64_t changed, int64_t now, bool nonblock,
+                                             vel_error *error) {
+    vel_error *rejection = &ix->pending->rejection;
+    if (rejection->status) return VEL_OK;
+    vel_status status = plan_growing(e, ix, w, changed, now, nonblock, error);
+    if (!index_is_tentative(ix) || (status != VEL_E_UNIQUE && status != VEL_E_UNINDEXABLE))
+        return status;
+    *rejection = *error;
+    rejection->status = status;
+    if (status != VEL_E_UNIQUE) rejection->conflict = NULL;
+    error_begin(error);
+    error->conflict = NULL;
+    ix->covered = 0;  /* a rebuild of the tree must not meet this document */
+    return VEL_OK;
 }
 
 vel_status index_plan(vel_engine *e, index_write *w, int64_t now, bool nonblock,
@@ -375,16 +404,10 @@ vel_status index_plan(vel_engine *e, index_write *w, int64_t now, bool nonblock,
     uint64_t changed = index_fields_find(list->fields, w->before, w->after, w->changes);
     for (uint32_t i = 0; i < list->count && !status; i++) {
         vel_index *ix = list->at[i];
-        if (vel_unlikely(ix->pending != NULL)) {
-            if ((status = plan_pending(e, ix, w, now, nonblock, error)) != VEL_NOT_FOUND) continue;
-            status = VEL_OK;
-        }
-        if (!((ix->field_mask | ix->where_field_mask) & changed) && !(w->expired && ix->unique))
-            continue;
-        /* Check once for all removals and blind insertions. */
-        if ((w->before.body || ix->tree.unloaded_count) && !w->no_collision)
-            w->no_collision = index_has_no_collision(w);
-        status = plan_one(e, ix, w, changed, now, nonblock, error);
+        if (vel_unlikely(ix->pending != NULL))
+            status = plan_building(e, ix, w, changed, now, nonblock, error);
+        else
+            status = plan_if_changed(e, ix, w, changed, now, nonblock, error);
     }
     return status;
 }

@@ -2,6 +2,7 @@
 #include "index/index_list.h"
 
 #include "db/engine.h"
+#include "index/index_pending.h"
 
 void index_release(vel_index *ix) {
     if (__atomic_sub_fetch(&ix->holds, 1, __ATOMIC_ACQ_REL)) return;
@@ -93,9 +94,20 @@ static vel_status list_add(vel_collection *c, vel_index *ix) {
     return VEL_OK;
 }
 
-static vel_index *find_named(const vel_collection *c, const char *name) {
-    for (uint32_t i = 0; c->indexes && i < c->indexes->count; i++)
-        if (strcmp(c->indexes->at[i]->name, name) == 0) return c->indexes->at[i];
+vel_index *index_named(const vel_collection *c, const char *name) {
+    for (uint32_t i = 0; c->indexes && i < c->indexes->count; i++) {
+        vel_index *ix = c->indexes->at[i];
+        if (strcmp(ix->name, name) == 0 && !index_is_tentative(ix)) return ix;
+    }
+    return NULL;
+}
+
+vel_index *index_find_tentative(const vel_collection *c, const index_definition *d) {
+    uint64_t definition = definition_hash(d);
+    for (uint32_t i = 0; c->indexes && i < c->indexes->count; i++) {
+        vel_index *ix = c->indexes->at[i];
+        if (ix->definition == definition && index_is_tentative(ix)) return ix;
+    }
     return NULL;
 }
 
@@ -104,7 +116,6 @@ vel_status index_register(vel_engine *e, vel_collection *c, vel_index *ix) {
     vel_status status = engine_usable(e);
     if (status) return status;
     if (c->dropped) return VEL_NOT_FOUND;
-    if (find_named(c, ix->name)) return VEL_MISMATCH;
     status = btree_open(&ix->tree, &e->slab);
     if (status) return status;
     keyspaces_add(e, &ix->tree);
@@ -162,7 +173,7 @@ vel_status index_drop(vel_engine *e, vel_collection *c, const char *name, vel_fi
     if (status) return status;
     commit_lock_take(&e->commit_lock);
     status = engine_usable(e);
-    vel_index *ix = status || c->dropped ? NULL : find_named(c, name);
+    vel_index *ix = status || c->dropped ? NULL : index_named(c, name);
     *where = ix ? ix->where : NULL;
     if (ix) index_remove(e, ix);
     else if (!status) status = VEL_NOT_FOUND;
@@ -172,10 +183,13 @@ vel_status index_drop(vel_engine *e, vel_collection *c, const char *name, vel_fi
 
 /* Acquire a reference to an index that is ready, under either lock that guards the list. */
 static vel_index *hold_ready(const vel_collection *c, const char *name) {
-    vel_index *ix = collection_dropped(c) ? NULL : find_named(c, name);
-    if (ix && index_state_of(ix) != INDEX_READY) ix = NULL;
-    if (ix) atomic_add_relaxed(&ix->holds, 1);
-    return ix;
+    for (uint32_t i = 0; !collection_dropped(c) && c->indexes && i < c->indexes->count; i++) {
+        vel_index *ix = c->indexes->at[i];
+        if (strcmp(ix->name, name) != 0 || index_state_of(ix) != INDEX_READY) continue;
+        atomic_add_relaxed(&ix->holds, 1);
+        return ix;
+    }
+    return NULL;
 }
 
 vel_status index_find(vel_engine *e, vel_collection *c, const char *name, vel_index **out) {

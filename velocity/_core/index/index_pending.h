@@ -7,6 +7,9 @@
  * one of them. Such documents also share their tag, which the build and the writers notice without
  * reading anything.
  *
+ * A tentative index rejects no write, and its name is free. A write that it would reject ends its
+ * build instead.
+ *
  * Threads: commit_lock.
  */
 #ifndef VEL_INDEX_PENDING_H
@@ -20,7 +23,13 @@ typedef struct index_pending {
     scan_marks *marks;
     integer_set shared_tags;  /* tags that have had several documents */
     integer_set hashes;       /* low bits of the hashes of the indexed documents with those tags */
+    struct index_builder *tentative;  /* the builder of a tentative index, else NULL */
+    vel_error rejection;      /* of the write that has ended a tentative build; status 0: none */
 } index_pending;
+
+VEL_INLINE bool index_is_tentative(const vel_index *ix) {
+    return ix->pending && ix->pending->tentative;
+}
 
 /* Whether the document whose block has this header is pending. */
 VEL_INLINE bool index_is_pending(const vel_index *ix, uint64_t header) {

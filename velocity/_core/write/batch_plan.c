@@ -209,15 +209,18 @@ static vel_status validate_existing(planner *b, const write_plan *p, int mode,
     return status;
 }
 
+/* Submit p's body to a change of the schema that is in progress. */
+VEL_INLINE vel_status check_next_schema(planner *b, const vel_write *w, const write_plan *p) {
+    if (vel_likely(!b->rules || !b->rules->next)) return VEL_OK;
+    return rules_check_next(b->rules, w->id, w->id_size, planned_body(b, p), p->record.body_size,
+                            b->error);
+}
+
 /* Turn p, which has its new body, into the next version of the document. */
 VEL_INLINE vel_status plan_version(planner *b, vel_write *w, write_plan *p) {
     vel_record *r = &p->record;
-    vel_rules *rules = b->rules;
-    vel_status status;
-    if (vel_unlikely(rules != NULL && rules->next) &&
-        (status = rules_check_next(rules, w->id, w->id_size, planned_body(b, p), r->body_size,
-                                   b->error)))
-        return status;
+    vel_status status = check_next_schema(b, w, p);
+    if (status) return status;
     r->modified = b->stamp += b->step;
     /* The creation time may come from a clock that was ahead: clamp it. */
     if (!p->present || r->created > r->modified) r->created = r->modified;
@@ -288,8 +291,8 @@ static VEL_ONE_COPY vel_status plan_edit(planner *b, vel_write *w, write_plan *p
     return plan_version(b, w, p);
 }
 
-/* Skips schema validation: this database or another one has accepted the record before. */
-static void plan_record(planner *b, vel_write *w, write_plan *p) {
+/* Skips the current schema: this database or another one has accepted the record before. */
+static vel_status plan_record(planner *b, vel_write *w, write_plan *p) {
     vel_record *r = &p->record;
     record_read(w->body, r);
     if (w->flags & WRITE_NEW_STAMP) {
@@ -300,6 +303,7 @@ static void plan_record(planner *b, vel_write *w, write_plan *p) {
     p->body_at = 0;
     p->writes = p->present = true;
     w->version = p->record.version;
+    return check_next_schema(b, w, p);
 }
 
 static void plan_delete(planner *b, vel_write *w, write_plan *p) {
@@ -357,8 +361,8 @@ VEL_INLINE vel_status plan_change(planner *b, vel_write *w, write_plan *p) {
     if (w->kind == WRITE_PUT || w->kind == WRITE_MERGE || w->kind == WRITE_FILL)
         return plan_put(b, w, p);
     if (w->kind == WRITE_EDIT) return plan_edit(b, w, p);
+    if (w->kind == WRITE_RECORD) return plan_record(b, w, p);
     if (w->kind == WRITE_DELETE) plan_delete(b, w, p);
-    else if (w->kind == WRITE_RECORD) plan_record(b, w, p);
     else if (w->kind == WRITE_CHECK && p->present) w->version = p->record.version;
     return VEL_OK;
 }

@@ -14,6 +14,12 @@
 #define STEP_ID_BYTES ((size_t)16 << 10)  /* so that its deletes fit in the smallest reserve */
 #define STEP_NS 2000000
 
+/* A list ends after any of these. */
+#define LIST_SIZE ((size_t)48 << 10)
+#define LIST_BYTES ((uint64_t)8 << 20)  /* of the records examined */
+#define LIST_ENTRIES 16384u             /* including stale ones */
+#define ITEM_HEAD 14u                   /* bytes of an item before its id */
+
 /* The entries that were taken from a collection's heap, and the deletes of their documents. */
 typedef struct {
     vel_engine *e;
@@ -35,6 +41,13 @@ static void reaper_free(reaper *r) {
     buffer_free(&r->cold);
 }
 
+static vel_write delete_of(vel_collection *c, expiry_entry entry, const uint8_t *id,
+                           uint16_t id_size) {
+    return (vel_write){.collection = c, .hash = entry.hash, .kind = WRITE_DELETE, .id = id,
+                       .id_size = id_size, .flags = WRITE_IF_EXPIRY | WRITE_AUTOMATIC,
+                       .expected_stamp = entry.expiry};
+}
+
 /* A block_visit: add a delete if the document has the hash and the expiry that are sought. */
 static vel_status add_if_expired(void *context, const uint8_t *block) {
     reaper *r = context;
@@ -47,9 +60,7 @@ static vel_status add_if_expired(void *context, const uint8_t *block) {
     if (record_expiry(record) != r->sought.expiry ||
         engine_hash(r->e, record_id(record), id_size) != r->sought.hash)
         return VEL_OK;
-    vel_write w = {.collection = r->c, .hash = r->sought.hash, .kind = WRITE_DELETE,
-                   .id = (const uint8_t *)(uintptr_t)r->ids.size, .id_size = id_size,
-                   .flags = WRITE_IF_EXPIRY | WRITE_AUTOMATIC, .expected_stamp = r->sought.expiry};
+    vel_write w = delete_of(r->c, r->sought, (const uint8_t *)(uintptr_t)r->ids.size, id_size);
     status = buffer_append(&r->ids, record_id(record), id_size);
     return status ? status : buffer_append(&r->writes, &w, sizeof w);
 }
@@ -182,16 +193,22 @@ vel_status engine_reap(vel_engine *e, int64_t now, bool *more, vel_error *error)
 
 /* --- deterministic engines -------------------------------------------------------------------- */
 
+/* Take a batch of due entries. *more: further ones are due. */
+static vel_status take_more(reaper *r, int64_t now, bool *more) {
+    commit_lock_take(&r->e->commit_lock);
+    vel_status status = r->c->dropped ? VEL_OK : take_due(r, now);
+    const vel_expiry *x = r->c->expiry;
+    *more = (x->count && expiry_first(x).expiry <= now) || expiries_are_missing(r->c, now);
+    commit_lock_release(&r->e->commit_lock);
+    return status;
+}
+
 /* Take all due entries of a collection, and add the deletes of their documents. */
 static vel_status collect_due(reaper *r, int64_t now) {
     vel_status status = VEL_OK;
     for (bool more = true; more && !status;) {
         size_t from = r->count;
-        commit_lock_take(&r->e->commit_lock);
-        status = take_due(r, now);
-        const vel_expiry *x = r->c->expiry;
-        more = (x->count && expiry_first(x).expiry <= now) || expiries_are_missing(r->c, now);
-        commit_lock_release(&r->e->commit_lock);
+        status = take_more(r, now, &more);
         for (size_t i = from; i < r->count && !status; i++) status = find_expired(r, r->entries[i]);
     }
     return status;
@@ -220,40 +237,154 @@ static vel_status add_ordered(reaper *r, int64_t now, vel_buffer *all) {
     return status;
 }
 
-/* Append a reaper for each collection that is due at `now`. */
-static vel_status list_due(vel_engine *e, int64_t now, vel_buffer *reapers, vel_error *error) {
+/* Append a reaper for each collection that is due at `now`, or for `only`. */
+static vel_status list_due(vel_engine *e, const vel_collection *only, int64_t now,
+                           vel_buffer *reapers, vel_error *error) {
     vel_status status = VEL_OK;
     commit_lock_take(&e->commit_lock);
     for (uint32_t i = 0; i < e->alive_count && !status; i++) {
         reaper r = {.e = e, .c = e->alive[i], .error = error};
-        if (collection_is_due(r.c, now)) status = buffer_append(reapers, &r, sizeof r);
+        if ((!only || only == r.c) && collection_is_due(r.c, now))
+            status = buffer_append(reapers, &r, sizeof r);
     }
     expiries_update_next(e);
     commit_lock_release(&e->commit_lock);
     return status;
 }
 
-vel_status engine_reap_ordered(vel_engine *e, int64_t now, vel_error *error) {
-    vel_buffer list = {0}, all = {0};
+/* Apply a buffer of deletes in batches. */
+static vel_status delete_all(vel_engine *e, vel_buffer *all, int64_t now, vel_error *error) {
+    vel_write *writes = (vel_write *)(void *)all->data;
+    size_t count = all->size / sizeof *writes;
     vel_outcome outcome = {0};
+    vel_status status = VEL_OK;
+    for (size_t i = 0; i < count && !status; i += REAP_BATCH) {
+        size_t some = count - i < REAP_BATCH ? count - i : REAP_BATCH;
+        status = engine_apply(e, writes + i, some, now, 0, &outcome, error);
+        if (!status) atomic_add_relaxed(&e->expired_count, some);
+    }
+    return status;
+}
+
+vel_status engine_reap_ordered(vel_engine *e, vel_collection *only, int64_t now, vel_error *error) {
+    vel_buffer list = {0}, all = {0};
     error_begin(error);
-    vel_status status = list_due(e, now, &list, error);
+    vel_status status = list_due(e, only, now, &list, error);
     reaper *reapers = (reaper *)(void *)list.data;
     size_t due = list.size / sizeof *reapers;
     if (due) qsort(reapers, due, sizeof *reapers, compare_collections);
     for (size_t i = 0; i < due && !status; i++) status = add_ordered(&reapers[i], now, &all);
-    vel_write *writes = (vel_write *)(void *)all.data;
-    size_t count = all.size / sizeof *writes;
-    for (size_t i = 0; i < count && !status; i += REAP_BATCH) {
-        size_t some = count - i < REAP_BATCH ? count - i : REAP_BATCH;
-        status = engine_apply(e, writes + i, some, now, 0, &outcome, error);
-    }
+    if (!status) status = delete_all(e, &all, now, error);
     commit_lock_take(&e->commit_lock);
-    if (!status) atomic_add_relaxed(&e->expired_count, count);
     for (size_t i = 0; i < due; i++) give_back(&reapers[i], status ? reapers[i].count : 0);
     commit_lock_release(&e->commit_lock);
     for (size_t i = 0; i < due; i++) reaper_free(&reapers[i]);
     buffer_free(&list);
+    buffer_free(&all);
+    return status;
+}
+
+/* What a list has, and what it has cost. */
+typedef struct {
+    vel_buffer *items;
+    uint64_t bytes, entries;
+} listing;
+
+static bool is_full(const listing *l) {
+    return l->items->size >= LIST_SIZE || l->bytes >= LIST_BYTES || l->entries >= LIST_ENTRIES;
+}
+
+/* List the documents of an entry. *stale: it has none. */
+static vel_status list_entry(reaper *r, expiry_entry entry, listing *l, bool *stale) {
+    size_t count;
+    r->writes.size = r->ids.size = r->bytes = 0;
+    vel_status status = find_expired(r, entry);
+    const vel_write *writes = writes_of(r, &count);
+    for (size_t i = 0; i < count && !status; i++) {
+        uint8_t head[ITEM_HEAD];
+        store_u32(head, r->c->id);
+        store_u64(head + 4, (uint64_t)entry.expiry);
+        store_u16(head + 12, (uint16_t)writes[i].id_size);
+        status = buffer_append(l->items, head, sizeof head);
+        if (!status) status = buffer_append(l->items, writes[i].id, writes[i].id_size);
+    }
+    l->bytes += r->bytes;
+    l->entries++;
+    *stale = !status && !count;
+    return status;
+}
+
+/* List a collection's due documents until the list is full. Their entries stay in the heap. */
+static vel_status list_collection(reaper *r, int64_t now, listing *l) {
+    vel_status status = VEL_OK;
+    for (bool more = true; more && !status && !is_full(l);) {
+        size_t kept = r->count;
+        status = take_more(r, now, &more);
+        for (size_t i = kept; i < r->count; i++) {
+            bool stale = false;
+            if (!status && !is_full(l)) status = list_entry(r, r->entries[i], l, &stale);
+            if (!stale) r->entries[kept++] = r->entries[i];
+        }
+        r->count = kept;
+    }
+    commit_lock_take(&r->e->commit_lock);
+    give_back(r, r->count);
+    commit_lock_release(&r->e->commit_lock);
+    reaper_free(r);
+    return status;
+}
+
+vel_status reap_list(vel_engine *e, int64_t now, vel_buffer *list, bool *more, vel_error *error) {
+    vel_buffer due = {0};
+    listing l = {.items = list};
+    error_begin(error);
+    vel_status status = list_due(e, NULL, now, &due, error);
+    reaper *reapers = (reaper *)(void *)due.data;
+    size_t count = due.size / sizeof *reapers, first = e->expiry.hand++;  /* each has its turn */
+    for (size_t i = 0; i < count && !status && !is_full(&l); i++) {
+        reaper *r = &reapers[(first + i) % count];
+        if (!collection_is_copy(r->c)) status = list_collection(r, now, &l);
+    }
+    *more = is_full(&l);
+    buffer_free(&due);
+    return status;
+}
+
+static vel_collection *live_collection(vel_engine *e, uint32_t id) {
+    vel_collection *found = NULL;
+    commit_lock_take(&e->commit_lock);
+    for (uint32_t i = 0; i < e->alive_count && !found; i++)
+        if (e->alive[i]->id == id && !e->alive[i]->dropped) found = e->alive[i];
+    commit_lock_release(&e->commit_lock);
+    return found;
+}
+
+/* Append the deletes of a list's documents. */
+static vel_status read_list(vel_engine *e, const uint8_t *at, const uint8_t *end, int64_t now,
+                            vel_buffer *writes) {
+    vel_collection *c = NULL;
+    vel_status status = VEL_OK;
+    while (!status && at < end) {
+        size_t left = (size_t)(end - at);
+        uint16_t size = left < ITEM_HEAD ? 0 : load_u16(at + 12);
+        if (!size || size > left - ITEM_HEAD) return VEL_E_INVALID;
+        const uint8_t *id = at + ITEM_HEAD;
+        expiry_entry entry = {(int64_t)load_u64(at + 4), engine_hash(e, id, size)};
+        if (!c || c->id != load_u32(at)) c = live_collection(e, load_u32(at));
+        vel_write w = delete_of(c, entry, id, size);
+        if (c && entry.expiry > 0 && entry.expiry <= now)
+            status = buffer_append(writes, &w, sizeof w);
+        at = id + size;
+    }
+    return status;
+}
+
+vel_status reap_listed(vel_engine *e, const uint8_t *list, size_t size, int64_t now,
+                       vel_error *error) {
+    vel_buffer all = {0};
+    error_begin(error);
+    vel_status status = read_list(e, list, list + size, now, &all);
+    if (!status) status = delete_all(e, &all, now, error);
     buffer_free(&all);
     return status;
 }

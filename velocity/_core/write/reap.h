@@ -32,8 +32,21 @@ VEL_INLINE uint64_t reap_steps_for_read(const vel_collection *c) {
 /* Take one step in the next collection that is due at `now`. *more: further steps are needed.
  * Returns VEL_OK, VEL_BUSY or VEL_E_*. */
 vel_status engine_reap(vel_engine *e, int64_t now, bool *more, vel_error *error);
-/* Remove all documents of a deterministic engine that are due at `now`, in order of collection and
- * id, so that every replica has the same changes. The other functions remove none there. */
-vel_status engine_reap_ordered(vel_engine *e, int64_t now, vel_error *error);
+
+/* A deterministic engine removes documents only through the next functions, so that every replica
+ * has the same changes. */
+
+/* Remove all documents that are due at `now`, in order of collection and id. `only`: the one
+ * collection, or NULL. */
+vel_status engine_reap_ordered(vel_engine *e, vel_collection *only, int64_t now, vel_error *error);
+/* List a bounded number of the documents that are due at `now`, and discard the stale heap entries
+ * on the way. It skips the copies of collections. An item is the collection's id (u32), the expiry
+ * (i64), and the document's id (u16 size, bytes). *more: the bound was reached. It may run
+ * concurrently with writes, but not with engine_reap_ordered of the same collections. */
+vel_status reap_list(vel_engine *e, int64_t now, vel_buffer *list, bool *more, vel_error *error);
+/* Remove the documents of a list that still have their expiry, unless that is after `now`. Returns
+ * VEL_E_INVALID if the list is malformed. */
+vel_status reap_listed(vel_engine *e, const uint8_t *list, size_t size, int64_t now,
+                       vel_error *error);
 
 #endif

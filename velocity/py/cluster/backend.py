@@ -45,6 +45,8 @@ from velocity.py.cluster.replicated import ReplicatedBackend
 from velocity.py.cluster.snapshot import NodeSnapshot
 from velocity.py.cluster.state.collections import replicated_output
 from velocity.py.cluster.state.eventual import reject_reserved, reject_unique
+from velocity.py.cluster.upkeep import Upkeep
+from velocity.py.cluster.writes.steps import prepare_index, prepare_schema
 from velocity.py.cluster.writes.writer import collections_of
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.config.settings import Config
@@ -119,6 +121,8 @@ class NodeBackend(EmbeddedBackend):
         self._replicated = VelocityDB(backend=(replicated := ReplicatedBackend(self.node, config)))
         self.replicated, self.eventual = replicated, self.node.state.eventual
         self.eventual.backend.shadow = self._replicated._handle
+        self.eventual.backend.prepare_index = partial(prepare_index, replicated.writer.proposer)
+        self.eventual.backend.prepare_schema = partial(prepare_schema, replicated.writer.proposer)
         self.eventual.backend.catch_up = partial(self.node.read_barrier, config.timeout)
         self.eventual.backend.whole = self
         self.node.replica.belong_to(self)
@@ -159,6 +163,7 @@ class NodeBackend(EmbeddedBackend):
             self._on_failure()
         enter_cluster(node, cluster, timeout)
         node.start_thread("names", self._names.run)
+        node.start_thread("upkeep", Upkeep(self.replicated).run)
 
     def serve_clients(self, listener: Listener) -> Server:
         """Serve clients, but not other nodes, on a further socket. The caller closes the server."""

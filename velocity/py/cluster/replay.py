@@ -22,8 +22,9 @@ from velocity.py.cluster.raft.log import DATA, LogEntry, RaftLog
 from velocity.py.cluster.raft.members import CONFIGURATION, Members, unpack_members
 from velocity.py.cluster.raft.versions import check_version
 from velocity.py.cluster.skipped import Skipped, Skipping
+from velocity.py.cluster.state.failures import is_local
 from velocity.py.cluster.state.machine import DocumentStateMachine
-from velocity.py.cluster.state.operations import UNKNOWN_CALL, is_local
+from velocity.py.cluster.state.operations import UNKNOWN_CALL
 from velocity.py.cluster.state.replica import Failure, Reply
 from velocity.py.cluster.state.replica_backend import reject_discarded
 from velocity.py.config.settings import Config

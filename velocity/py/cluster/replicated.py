@@ -29,6 +29,7 @@ from velocity.py.cluster.queue import ReplicatedJobStore
 from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.snapshot import NodeSnapshot
 from velocity.py.cluster.state.replica import Failure
+from velocity.py.cluster.writes import steps
 from velocity.py.cluster.writes.completions import commit_jobs, has_jobs
 from velocity.py.cluster.writes.writer import Writer, arguments_of
 from velocity.py.config.settings import NAME_LEASE, Config
@@ -42,7 +43,9 @@ from velocity.py.rpc.requests import WRITES, method_arguments, with_lists
 from velocity.py.rpc.session import HANDLERS, Session, handle_of
 
 if TYPE_CHECKING:
+    from velocity.py.records.index_info import IndexDefinition
     from velocity.py.runtime.runner import Runner
+    from velocity.py.schema.definition import Schema
 
 SERVED_MAX = 256  # cached handles for clients' calls, including those of dropped collections
 CLEARED_AT_ONCE = 4096  # documents in one entry; the longest ids still fit
@@ -224,6 +227,15 @@ class ReplicatedBackend(RpcBackend):
         local = handle_of(self.node.replica.db, collection.name, collection._number)
         return local.watch(filter, since)
 
+    def create_index(self, collection: Collection, index: IndexDefinition) -> None:
+        steps.prepare_index(self.writer.proposer, collection, index)
+        super().create_index(collection, index)
+
+    def evolve(self, collection: Collection, schema: Schema | None) -> None:
+        steps.prepare_schema(self.writer.proposer, collection, schema)
+        super().evolve(collection, schema)
+        steps.complete_fill(self.writer.proposer, collection)
+
     def mark_unsharded(self, collection: Collection) -> None:
         if self.writer.proposer.supports(capabilities.UNSHARDED_COLLECTIONS):
             super().mark_unsharded(collection)
@@ -247,7 +259,8 @@ class ReplicatedBackend(RpcBackend):
             return serve_call(handle._job_store(), verb, call.args)
         if call.method.name == "backfill":  # enters the log as an update, which all releases have
             return HANDLERS["backfill"](handle, session, *call.args)
-        if call.method.writes_documents and "batch_size" in call.kwargs:  # one entry for each batch
+        in_batches = call.method.writes_documents and "batch_size" in call.kwargs
+        if in_batches or call.method.name in ("create_index", "evolve"):  # several entries
             return call.method.invoke(handle, *call.args, **call.kwargs)
         return self.send(call.method, handle, call.args, call.kwargs, session)
 

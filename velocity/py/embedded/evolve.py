@@ -9,9 +9,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
-from velocity._core.engine import CollectionBase, evolve_schema, fill_documents, set_schema
+from velocity._core.engine import (
+    CollectionBase,
+    Index,
+    SchemaChange,
+    fill_documents,
+    find_index,
+    set_schema,
+)
 from velocity._core.errors import MemoryLimitError, ReadOnlyError, SchemaError, UniqueError
 from velocity.py.embedded import indexes
 from velocity.py.embedded.metadata import (
@@ -19,6 +26,7 @@ from velocity.py.embedded.metadata import (
     SHARD,
     Metadata,
     change_metadata,
+    pack,
     read_metadata,
 )
 from velocity.py.runtime.threads import native_lock
@@ -89,7 +97,8 @@ def _prepare(collection: CollectionBase) -> None:
 def _has_peers(collection: CollectionBase) -> bool:
     """Whether other nodes write the collection too, so that a fill must use their protocol."""
     engine: Any = collection._engine.root
-    return bool(engine.config.engine_settings().get("monotonic_stamps"))
+    settings = engine.config.engine_settings()
+    return bool(settings.get("monotonic_stamps") or settings.get("deterministic"))
 
 
 def stored_schema(metadata: Metadata) -> Schema | None:
@@ -115,11 +124,13 @@ def evolve(collection: CollectionBase, schema: Schema | None) -> None:
                 _fill(collection)
 
 
-def replace_schema(collection: CollectionBase, schema: Schema | None) -> None:
+def replace_schema(
+    collection: CollectionBase, schema: Schema | None, change: SchemaChange | None = None
+) -> None:
     """Like `install`, for a collection that is in use."""
     collection._engine.check_changeable()
     with _schema_lock:
-        install(collection, schema)
+        install(collection, schema, change)
 
 
 @contextmanager
@@ -139,30 +150,59 @@ def rename(collection: CollectionBase, new_name: str) -> bool:
         return collection._engine.rename_collection(collection.name, new_name)
 
 
-def install(collection: CollectionBase, schema: Schema | None) -> None:
-    """The part of `evolve` that replaces the schema and its indexes, and changes no document."""
-    before = stored_schema(read_metadata(collection))
-    old, new = _indexes(before), _indexes(schema)
-    # An index whose definition changes is first built under a temporary name.
-    changed = [new[name] for name in new if name in old and new[name] != old[name]]
-    created = _create_indexes(
-        collection,
-        [new[name] for name in new if name not in old]
-        + [{**index, "name": index["name"] + "~"} for index in changed],
+class IndexChanges(NamedTuple):
+    """What a new schema does to the indexes of the old one."""
+
+    added: list[Metadata]
+    changed: list[Metadata]  # the new definitions
+    dropped: list[str]
+
+    @property
+    def interim(self) -> list[Metadata]:
+        """An index whose definition changes is first built under a temporary name."""
+        return [{**index, "name": index["name"] + "~"} for index in self.changed]
+
+    def kept(self, collection: CollectionBase) -> list[Index | None]:
+        """Return the collection's indexes that remain under the new schema."""
+        obsolete = {*self.dropped, *(index["name"] for index in self.changed)}
+        names = [index.name for index in indexes.infos(collection)]
+        return [find_index(collection, name) for name in names if name not in obsolete]
+
+
+def index_changes(collection: CollectionBase, schema: Schema | None) -> IndexChanges:
+    old, new = _indexes(stored_schema(read_metadata(collection))), _indexes(schema)
+    return IndexChanges(
+        added=[new[name] for name in new if name not in old],
+        changed=[new[name] for name in new if name in old and new[name] != old[name]],
+        dropped=[name for name in old if name not in new],
     )
-    dropped = [name for name in old if name not in new]
-    obsolete = {*dropped, *(index["name"] for index in changed)}
-    kept = [index.name for index in indexes.infos(collection) if index.name not in obsolete]
+
+
+def begin_change(collection: CollectionBase, schema: Schema | None) -> SchemaChange:
+    return SchemaChange(collection, None if schema is None else schema._compiled())
+
+
+def install(
+    collection: CollectionBase, schema: Schema | None, change: SchemaChange | None = None
+) -> None:
+    """The part of `evolve` that replaces the schema and its indexes, and changes no document.
+
+    `change` is one that has begun ahead. Whether the indexes accept the documents with their
+    defaults is then left to the fill.
+    """
+    changes = index_changes(collection, schema)
+    created = _create_indexes(collection, changes.added + changes.interim)
     try:
-        _switch_schema(collection, schema, kept)
+        kept = changes.kept(collection) if change is None else []
+        _switch_schema(collection, schema, change or begin_change(collection, schema), kept)
     except BaseException:
         _drop_indexes(collection, created)
         raise
-    _drop_indexes(collection, dropped)
-    for index in changed:
+    _drop_indexes(collection, changes.dropped)
+    for index, interim in zip(changes.changed, changes.interim, strict=True):
         _drop_indexes(collection, [index["name"]])
         _create_indexes(collection, [index])
-        _drop_indexes(collection, [index["name"] + "~"])
+        _drop_indexes(collection, [interim["name"]])
 
 
 @contextmanager
@@ -178,21 +218,19 @@ def filling() -> Iterator[None]:
         ) from None
 
 
-def _switch_schema(collection: CollectionBase, schema: Schema | None, indexes: list[str]) -> None:
-    """Validate the documents and store the schema. Raises SchemaError if any do not conform.
-    `indexes` names the indexes that will remain.
-    """
-    invalid = evolve_schema(
-        collection,
-        None if schema is None else schema._compiled(),
-        indexes,
-        lambda: change_metadata(collection, lambda m: _store_schema(m, schema)),
-    )
-    if invalid:
-        raise SchemaError(
-            f"collection {collection.name!r} has documents that violate the new schema, so "
-            "nothing was changed: " + "; ".join(f"{id!r}: {reason}" for id, reason in invalid)
-        )
+def _switch_schema(
+    collection: CollectionBase,
+    schema: Schema | None,
+    change: SchemaChange,
+    kept: list[Index | None],
+) -> None:
+    """Validate the documents and store the schema. Raises SchemaError if any do not conform."""
+    try:
+        change.enforce(kept)
+        store_schema(collection, schema)
+        change.end(commits=True)
+    finally:
+        change.end()
 
 
 def _indexes(schema: Schema | None) -> dict[str, Metadata]:
@@ -250,13 +288,36 @@ def check_not_of_schema(collection: str, schema: Schema | None, index: str) -> N
         )
 
 
-def _store_schema(metadata: Metadata, schema: Schema | None) -> None:
-    metadata.pop("filling", None)
-    metadata.pop("schema", None)
-    if schema is not None:
-        metadata.update(schema=schema.to_dict(), filling=True)
+def store_schema(collection: CollectionBase, schema: Schema | None) -> None:
+    """Store a schema in the metadata, and that its fill is pending."""
+
+    def store(metadata: Metadata) -> None:
+        metadata.pop("filling", None)
+        metadata.pop("schema", None)
+        if schema is not None:
+            metadata.update(schema=schema.to_dict(), filling=True)
+
+    change_metadata(collection, store)
+
+
+def has_schema(collection: CollectionBase, schema: Schema | None) -> bool:
+    """Whether this is the collection's schema already."""
+    stored = stored_schema(read_metadata(collection))
+    if schema is None or stored is None:
+        return schema is stored
+    return pack(schema.to_dict()) == pack(stored.to_dict())
+
+
+def schema_to_fill(collection: CollectionBase) -> Schema | None:
+    """Return the collection's schema if its fill is pending."""
+    metadata = read_metadata(collection)
+    return stored_schema(metadata) if metadata.get("filling") else None
+
+
+def end_fill(collection: CollectionBase) -> None:
+    change_metadata(collection, lambda m: m.pop("filling", None))
 
 
 def _fill(collection: CollectionBase) -> None:
     fill_documents(collection)
-    change_metadata(collection, lambda m: m.pop("filling", None))
+    end_fill(collection)

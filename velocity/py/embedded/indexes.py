@@ -15,6 +15,7 @@ from velocity._core.engine import (
     CollectionBase,
     Engine,
     Index,
+    TentativeIndex,
     clear_plan_cache,
     create_index,
     create_indexes,
@@ -86,8 +87,7 @@ def _create(collection: CollectionBase, definition: Metadata) -> None:
 
     name, where = definition["name"], definition["where"]
     if not create_index(collection, name, definition["fields"], definition["unique"], where):
-        stored = _definition(collection, name)
-        if values_equal(stored, unpack(pack(definition))):  # compare the stored forms
+        if _is_stored(collection, definition):
             return
         raise SchemaError(
             f"index {name!r} already exists in collection {collection.name!r} with a different "
@@ -99,6 +99,39 @@ def _create(collection: CollectionBase, definition: Metadata) -> None:
     except BaseException:
         drop_index(collection, name)
         raise
+
+
+def exists(collection: CollectionBase, index: IndexDefinition) -> bool:
+    """Whether the collection has an index with this name and definition."""
+    return _is_stored(collection, index._asdict())
+
+
+def _is_stored(collection: CollectionBase, definition: Metadata) -> bool:
+    stored = _definition(collection, definition["name"])
+    return values_equal(stored, unpack(pack(definition)))  # compare the stored forms
+
+
+class Build:
+    """Builds a tentative index in steps, so that `create` has little left to do."""
+
+    def __init__(self, collection: CollectionBase, index: IndexDefinition) -> None:
+        self._lock = _lock_of(collection, index.name)
+        self._tentative = TentativeIndex(collection, *index)
+        self.index = self._tentative.index
+
+    @property
+    def is_open(self) -> bool:
+        """Whether the index is neither created nor discarded."""
+        return self._tentative.is_open
+
+    def advance(self, work: int) -> bool:
+        """As TentativeIndex.advance."""
+        with self._lock:
+            return self._tentative.advance(work)
+
+    def close(self) -> None:
+        with self._lock:
+            self._tentative.close()
 
 
 @uninterrupted

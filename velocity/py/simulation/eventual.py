@@ -17,8 +17,8 @@ from velocity.py.cluster.state.chunks import merge_arguments
 from velocity.py.cluster.state.clocks import ALL_NODES, clock_of, is_rewrite, origin_of
 from velocity.py.cluster.state.eventual import EventualConfig, EventualDatabase
 from velocity.py.cluster.state.eventual_snapshot import Record, install, records_of
-from velocity.py.cluster.state.last_write_wins import Merger, write_row
-from velocity.py.cluster.state.outbox import WATERMARK, Outbox, Payload
+from velocity.py.cluster.state.last_write_wins import WATERMARK, Merger, write_row
+from velocity.py.cluster.state.outbox import Outbox, Payload
 from velocity.py.records.enums import StorageMode
 from velocity.py.simulation.disks import InvariantViolation, SnapshotChunks, Step
 from velocity.py.simulation.site import SimulatedNode

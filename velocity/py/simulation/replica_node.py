@@ -15,6 +15,7 @@ from velocity.py.cluster.raft.entries import CallBatch, unpack
 from velocity.py.cluster.replicated import ReplicatedBackend
 from velocity.py.cluster.state.operations import Pause
 from velocity.py.cluster.state.replica import Failure, Replica, Reply
+from velocity.py.cluster.writes.steps import removal_of
 from velocity.py.config.settings import Config
 from velocity.py.simulation.disks import InvariantViolation
 
@@ -75,6 +76,10 @@ class ReplicaNode:
                 except Exception as error:  # it must not pass for the rejection of a call
                     raise InvariantViolation(f"entry {index} stops {self.name}: {error}") from error
                 self.check_checksum()
+
+    def expiry_step(self) -> bytes:
+        """Return the call with which this node would remove expired documents as the leader."""
+        return removal_of(self.replica.steps.list_expired()[0])
 
     def check_checksum(self) -> None:
         what = f"the checksum at index {self.replica.applied[0]}"

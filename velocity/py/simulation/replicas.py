@@ -19,13 +19,13 @@ from velocity._core.engine import set_fixed_time
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.queue import job, late_claims, queue, schedules, state, transactional
 from velocity.py.api.queue.arguments import SECONDS_MAX
-from velocity.py.cluster.node.proposals import EXPIRE
 from velocity.py.cluster.raft.capabilities import NEWEST_VERSION
 from velocity.py.cluster.raft.entries import CallBatch, pack
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.state.fences import FENCE
 from velocity.py.cluster.state.operations import Pause
 from velocity.py.cluster.state.replica import Failure, Reply
+from velocity.py.cluster.state.steps import Progress
 from velocity.py.cluster.writes import contention
 from velocity.py.simulation.contents import compare, contents_of
 from velocity.py.simulation.disks import InvariantViolation
@@ -147,7 +147,7 @@ class ReplicaWorld:
         elif roll < 0.95:
             node.apply(self._random.randint(1, 3))
         elif roll < 0.97:
-            self.propose(EXPIRE)
+            self.propose(self._call(node, lambda _: node.expiry_step()))
             self.commit()
         elif roll < 0.98:
             self.log.append(self._random.choice(self.log[-5:]))  # a retried proposal
@@ -250,7 +250,7 @@ class ReplicaWorld:
                 f"batch {batch.number} was applied after its deadline or fence"
             )
         for position, reply in enumerate(replies):
-            if type(reply) is not Pause:
+            if type(reply) not in (Pause, Progress):
                 value = type(reply.error).__name__ if type(reply) is Failure else reply
                 self.agree(node, f"reply {position} of batch {batch.number}", repr(value))
 

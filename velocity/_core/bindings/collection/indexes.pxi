@@ -1,5 +1,14 @@
 # Secondary indexes (index/index.h). Included by engine.pyx.
 
+cdef extern from "checkpoint/index_build.h" nogil:
+    ctypedef struct index_builder:
+        pass
+    vel_status index_builder_open(vel_engine *e, vel_collection *c, const index_definition *d,
+                                  index_builder **out, vel_index **index, vel_error *error)
+    vel_status index_builder_advance(index_builder *b, uint64_t work, vel_error *error)
+    bint index_builder_is_open(const index_builder *b)
+    bint index_builder_close(index_builder *b)
+
 
 cdef list conflicts_of(vel_error *error):
     """Return and free the conflicts of VEL_E_UNIQUE: [(values, existing id, conflicting id)]."""
@@ -349,13 +358,82 @@ def create_index(CollectionBase collection not None, name, fields, bint unique=F
     memset(&error, 0, sizeof(error))
     with nogil:
         status = index_create(collection.e, collection.c, &definition.d, &ix, &error)
+    if status != VEL_OK or ix.where != definition.d.where:  # a tentative index has its own
+        definition.release_filter(collection)
     if ix != NULL:
         index_release(ix)
-    if status != VEL_OK:
-        definition.release_filter(collection)
     if status < 0 or status == VEL_NOT_FOUND:
         raise_create_error(collection, name, status, &error)
     return status == VEL_OK
+
+
+@cython.final
+@cython.no_gc_clear
+cdef class TentativeIndex:
+    """An index that is built ahead of create_index, in steps. It affects no query and no write.
+
+    The arguments are those of create_index, which must not run concurrently with its methods.
+    """
+
+    cdef readonly Index index
+    cdef _IndexDefinition definition
+    cdef index_builder *builder   # NULL once it is closed
+
+    def __init__(self, CollectionBase collection not None, name, fields, bint unique, where):
+        cdef vel_error error
+        cdef vel_status status
+        cdef Index index = Index.__new__(Index)
+        collection._check(True)
+        self.definition = _IndexDefinition(collection, name, fields, unique, where)
+        memset(&error, 0, sizeof(error))
+        with nogil:
+            status = index_builder_open(collection.e, collection.c, &self.definition.d,
+                                        &self.builder, &index.ix, &error)
+        if status:
+            raise_create_error(collection, name, status, &error)
+        index.collection = collection
+        self.index = index
+        self.definition.retain_filter(collection)
+        index.where = collection._engine.index_filters.get(<size_t>index.ix.where)
+
+    def __dealloc__(self):
+        self._close()
+
+    @property
+    def is_open(self):
+        """Whether it is still tentative: neither created nor discarded."""
+        return self.builder != NULL and index_builder_is_open(self.builder)
+
+    def advance(self, uint64_t work):
+        """Build until this much work is done in all. Return whether it is complete.
+
+        Raises as create_index does, also for a document that was written meanwhile.
+        """
+        cdef vel_error error
+        cdef vel_status status = VEL_NOT_FOUND
+        memset(&error, 0, sizeof(error))
+        if self.builder != NULL:
+            with nogil:
+                status = index_builder_advance(self.builder, work, &error)
+        if status != VEL_OK and status != VEL_END:
+            raise_create_error(self.index.collection, self.index.name, status, &error)
+        return status == VEL_END
+
+    def close(self):
+        """Discard the index, unless it was created. Idempotent."""
+        self._close()
+
+    cdef int _close(self) except -1:
+        cdef index_builder *builder = self.builder
+        cdef bint was_created
+        self.builder = NULL
+        if builder == NULL or engine_is_inherited(self.index.collection.e):
+            return 0
+        with nogil:
+            was_created = index_builder_close(builder)
+        if not was_created:
+            self.definition.release_filter(self.index.collection)
+        return 0
 
 
 def create_indexes(CollectionBase collection not None, definitions):

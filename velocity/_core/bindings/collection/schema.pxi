@@ -1,15 +1,4 @@
-# Installing, changing and applying schemas. Included by engine.pyx.
-
-
-cdef list string_pairs(const uint8_t *data, size_t size):
-    """Decode pairs of strings, each stored as a u16 size followed by its bytes."""
-    cdef size_t at = 0, length
-    cdef list texts = []
-    while at < size:
-        length = data[at] | <size_t>data[at + 1] << 8
-        texts.append((<const char *>data)[at + 2:at + 2 + length].decode("utf-8", "replace"))
-        at += 2 + length
-    return list(zip(texts[::2], texts[1::2]))
+# Installing and applying schemas. Included by engine.pyx.
 
 
 def set_schema(CollectionBase collection not None, schema):
@@ -23,84 +12,6 @@ def set_schema(CollectionBase collection not None, schema):
         status = rules_install(collection.e, collection.c, compiled)
     if status:
         raise_status(collection.e, status, NULL)
-
-
-def evolve_schema(CollectionBase collection not None, schema, indexes, store):
-    """Change the collection's schema online. A schema of None removes it.
-
-    `indexes` names the indexes that must accept the documents as the new schema stores them.
-    `store` is called once all documents conform, while writes must conform to both schemas. If it
-    raises, or a document is invalid, nothing changes. Returns None on success, or (id, reason) for
-    the first few invalid documents.
-    """
-    cdef vel_schema *compiled = NULL
-    cdef vel_status status
-    cdef vel_buffer report, pointers
-    cdef vel_error error
-    cdef bint committed = False
-    cdef Index index
-    cdef size_t count = 0
-    cdef vel_index **at
-    collection._check(True)
-    if schema is not None:
-        compiled = compile_schema(collection.c.names, schema)
-    memset(&report, 0, sizeof(report))
-    memset(&pointers, 0, sizeof(pointers))
-    error.path[0] = error.what[0] = 0
-    with nogil:
-        status = evolve_begin(collection.e, collection.c, compiled)
-    if status == VEL_BUSY:
-        raise ConflictError(f"the schema of collection {collection.name!r} is being changed by "
-                            "another thread", remedy="Try again")
-    if status:
-        raise_status(collection.e, status, &error)
-    try:
-        held = [find_index(collection, name) for name in indexes]
-        if buffer_reserve(&pointers, len(held) * sizeof(vel_index *)):
-            raise MemoryError()
-        at = <vel_index **>pointers.data
-        for index in held:
-            # Skip an index dropped concurrently: it was not found, or its filter is gone.
-            if index is not None and (index.ix.where == NULL or index.where is not None):
-                at[count] = index.ix
-                count += 1
-        with nogil:
-            status = engine_enter(collection.e)
-            if not status:
-                status = evolve_check(collection.e, collection.c, at, count, &report, &error)
-                engine_leave(collection.e)
-        if status == VEL_MISMATCH:
-            return string_pairs(report.data, report.size)
-        if status:
-            collection._check()
-            raise_status(collection.e, status, &error)
-        store()
-        committed = True
-    finally:
-        buffer_free(&report)
-        buffer_free(&pointers)
-        with nogil:
-            evolve_end(collection.e, collection.c, committed)
-
-
-def fill_documents(CollectionBase collection not None):
-    """Rewrite documents in the schema's stored form, filling in defaults for missing fields. Return
-    the number written.
-    """
-    cdef vel_status status
-    cdef vel_error error
-    cdef uint64_t count = 0
-    collection._check(True)
-    error.path[0] = error.what[0] = 0
-    with nogil:
-        status = engine_enter(collection.e)
-        if not status:
-            status = evolve_fill(collection.e, collection.c, &count, &error)
-            engine_leave(collection.e)
-    if status:
-        collection._check()
-        raise_status(collection.e, status, &error)
-    return count
 
 
 cdef vel_status validate_body(CollectionBase c, const uint8_t *body, size_t size, int mode,

@@ -10,9 +10,6 @@ cdef extern from "base/base.h" nogil:
     void clock_set_fixed(int64_t ns)
     bint clock_is_fixed()
 
-cdef extern from "write/reap.h" nogil:
-    vel_status engine_reap_ordered(vel_engine *e, int64_t now, vel_error *error)
-
 cdef extern from "write/plain_call.h" nogil:
     ctypedef struct vel_plain_call:
         int kind, require, flags
@@ -192,26 +189,3 @@ cdef bint is_merge(list args, kwargs) except -1:
     """Return whether an update only merges fields. Others may need the time or ids from Python."""
     return (len(args) > 1 and type(args[1]) is dict and not has_operators(args[1])
             and not (kwargs and "array_filters" in kwargs))
-
-
-def has_expired(Engine engine):
-    """Return whether there are expired documents for a log entry to remove."""
-    return bool(engine_is_due_now(engine.e))
-
-
-def remove_expired(Engine engine):
-    """Remove the documents that have expired at the current, possibly fixed, time."""
-    cdef vel_error error
-    cdef vel_status status
-    cdef vel_engine *e = engine.e
-    if not e.options.deterministic:
-        engine._reap()
-    elif engine_is_due_now(e):
-        engine.check_changeable()
-        with nogil:
-            status = engine_enter(e)
-            if not status:
-                status = engine_reap_ordered(e, clock_wall_ns(), &error)
-                engine_leave(e)
-        if status:
-            raise_status(e, status, &error)

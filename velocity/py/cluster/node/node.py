@@ -35,6 +35,7 @@ from velocity.py.cluster.node.readers import ReadQueue
 from velocity.py.cluster.node.replies import ClientRequest
 from velocity.py.cluster.node.request_scope import current
 from velocity.py.cluster.node.transport import Grants, PeerRejectedError, Transport
+from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.raft.consensus import STEP_KINDS, Consensus
 from velocity.py.cluster.raft.entries import CallBatch, unpack, with_time
 from velocity.py.cluster.raft.log import RaftLog
@@ -84,6 +85,7 @@ class Node(Driver):
         initial = empty._replace(voters=cluster.names[:voters], learners=cluster.names[voters:])
         members, start = (initial, 1) if cluster.join is None else (empty, 0)
         self._helper_wakeup, self._stopping = Wait(), threading.Event()
+        self._upkeep_due = threading.Event()
         self.writes = ProposalQueue(self._driver_wakeup.end, self._error_for, self._recall)
         self.reads = ReadQueue(self._helper_wakeup.end, self._error_for)
         self._task_calls: dict[Any, list[PendingRequest]] = {}  # by queue and event loop
@@ -168,6 +170,16 @@ class Node(Driver):
     def wait_for_stop(self, seconds: float) -> bool:
         """Return whether the node has stopped within this time."""
         return self._stopping.wait(seconds)
+
+    def wait_for_upkeep(self) -> None:
+        """Wait until steps without a caller may be due (upkeep.py), or the node stops."""
+        self._upkeep_due.wait()
+        self._upkeep_due.clear()
+
+    def has_abandoned_fills(self) -> bool:
+        """Whether this node leads, and a fill may be pending whose steps have ceased."""
+        due_at = self.replica.steps.fills_due_at
+        return due_at is not None and self._consensus.is_leader and steady_clock() > due_at
 
     def fail(self, error: ConfigError) -> None:
         """Stop the node because it cannot be a member of its cluster."""
@@ -572,6 +584,8 @@ class Node(Driver):
         self.identity.update()
         self._propose()  # also retries and expiry
         self._advance(self._consensus.tick)
+        if self._has_steps() and (self.replica.has_expired() or self.has_abandoned_fills()):
+            self._upkeep_due.set()
         if (self.members, self.replica.members) != self._known_members:
             self._update_peers()
         if self._logged_term != self.term and self._consensus.leader is not None:
@@ -594,8 +608,12 @@ class Node(Driver):
                 self._apply_lock.release()
 
     def _expiry_is_due(self) -> bool:
-        # A backlog may already contain the entry that removes the documents.
-        return not self._consensus.applier.tasks and self.replica.has_expired()
+        """Without steps, any entry removes all expired documents, also one of the backlog."""
+        has_backlog = bool(self._consensus.applier.tasks)
+        return not (has_backlog or self._has_steps()) and self.replica.has_expired()
+
+    def _has_steps(self) -> bool:
+        return capabilities.BOUNDED_STEPS.is_in(self.replica.members.version)
 
     def _on_applied(self, batch: CallBatch, replies: list[Reply]) -> None:
         if self._consensus.divergence.trusted:  # otherwise the calls fail as `unknown`
@@ -675,6 +693,7 @@ class Node(Driver):
     def _stop(self, reason: str) -> None:
         super()._stop(reason)
         self._stopping.set()
+        self._upkeep_due.set()
         self._helper_wakeup.end()
         self._fail_pending()
 

@@ -32,7 +32,7 @@ LATE_SHARE = 1 / 32  # of that interval, if the entry has reached its deadline
 BATCH_BYTES = 1 << 20  # limit on the calls in one entry, unless a single call is larger
 IN_FLIGHT_MAX = 2  # entries of this node that are proposed but not yet applied
 DELAY_MIN, DELAY_MAX = 0.01, 1.0  # seconds; the driver cannot time a shorter delay
-# Removes the expired documents, as every entry does in the end.
+# A call that does nothing of its own. Without steps, every entry removes the expired documents.
 EXPIRE = encoded({"method": METHODS["expire"].wire, "args": []})
 
 

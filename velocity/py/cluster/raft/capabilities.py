@@ -49,3 +49,4 @@ CHECKSUM_CONDITIONS = Capability(4)  # effects can require that a collection is 
 CURRENT_QUEUE_RULES = Capability(4)  # earlier entries are applied with the rules of 0.3.0
 PORTABLE_SIZES = Capability(4)  # size limits count field names in full (write/size_limit.h)
 STREAMED_SNAPSHOTS = Capability(4)  # a follower may also discard its replica for one
+BOUNDED_STEPS = Capability(4)  # of index builds, schema changes and expiry (state/steps.py)

@@ -114,6 +114,9 @@ class EventualBackend(EmbeddedBackend):
 
     alone = False  # whether there is no other node
     shadow: Callable[[str], Collection]  # the empty replicated collection that has the definition
+    # These take a shadow, and make all nodes build the indexes in steps (writes/steps.py).
+    prepare_index: Callable[[Collection, IndexDefinition], None]
+    prepare_schema: Callable[[Collection, Schema | None], None]
     catch_up: Callable[[], object]  # waits until this node has applied all committed entries
     own: EmbeddedCollection  # the internal collection
 
@@ -174,9 +177,11 @@ class EventualBackend(EmbeddedBackend):
         if index.unique:
             raise not_unique(collection.name, ", ".join(fields))
         existed = any(each.name == index.name for each in self.indexes(collection))
+        shadow = self.shadow(collection.name)
+        self.prepare_index(shadow, index)
         super().create_index(collection, index)
         try:
-            self.shadow(collection.name).create_index(fields, False, index.where, index.name)
+            shadow.create_index(fields, False, index.where, index.name)
         except BaseException:
             if not existed:
                 with suppress(NotFoundError):  # the log has brought another list of indexes
@@ -201,6 +206,7 @@ class EventualBackend(EmbeddedBackend):
         """Validate this node's documents, replicate the schema, and fill in its defaults."""
         reject_unique(collection.name, schema)
         self.catch_up()
+        self.prepare_schema(self.shadow(collection.name), schema)
         has_changed = self._evolve(direct(collection), schema)
         wait_until_sent(self.own, self._config.timeout)  # the next evolve may be on another node
         if has_changed and not self.alone:
@@ -244,7 +250,7 @@ class EventualBackend(EmbeddedBackend):
 
     def _fill(self, collection: EmbeddedCollection) -> bool:
         has_changed = self.rewriter(collection).fill(all_ids(collection))
-        change_metadata(collection, lambda m: m.pop("filling", None))
+        evolve.end_fill(collection)
         return has_changed
 
     def rewriter(self, collection: EmbeddedCollection) -> Rewriter:
@@ -303,6 +309,10 @@ class EventualDatabase(VelocityDB):
     def documents(self, name: str) -> EmbeddedCollection:
         """The handle of a collection, for calls of the core."""
         return direct(self[name])
+
+    def find(self, name: str, number: int) -> EmbeddedCollection | None:
+        """Like `documents`, unless the collection of that number does not exist here."""
+        return self.documents(name) if self.backend.numbers.get(name) == number else None
 
     def clock_records(self, name: str) -> EmbeddedCollection:
         """The companion collection with a collection's clock records."""

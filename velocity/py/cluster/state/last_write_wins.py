@@ -15,8 +15,8 @@ from itertools import islice
 from typing import Any, NamedTuple
 
 from velocity._core.document import Document
-from velocity._core.engine import LastWriteWinsBatch, set_fixed_time
-from velocity._core.errors import ConflictError, MemoryLimitError, SchemaError
+from velocity._core.engine import ChangeReader, LastWriteWinsBatch, coalesce_changes, set_fixed_time
+from velocity._core.errors import ConflictError, HistoryLostError, MemoryLimitError, SchemaError
 from velocity._core.loggers import logger
 from velocity.py.api.attempts import Attempts
 from velocity.py.cluster.raft.members import APPLIED, MEMBERS, Members
@@ -27,6 +27,8 @@ from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.wire.values import decode_value, encode_value
 
 BATCH_SIZE = 256  # writes per engine batch
+# The document that stores the feed positions sent so far. Its stamp is the node's next watermark.
+WATERMARK = "mark"
 
 
 class Write(NamedTuple):
@@ -113,12 +115,25 @@ class Merger:
     def _unsent_ids(self, name: str) -> list[str]:
         """Return the documents that were written here, and that other nodes may lack."""
         sent, clock_records = self.watermarks.get(self.name, 0), self.db.clock_records(name)
-        recent = (each for each in self.db.documents(name).scan() if each._stamp > sent)
+        recent = (each for each in self._recently_written(name) if each._stamp > sent)
         return [
             each.id
             for each in recent
             if origin_of(clock_of(each, clock_records.get(each.id), self.name)) == self.name
         ]
+
+    def _recently_written(self, name: str) -> Iterator[Document]:
+        """Return the documents written since the outbox's stored position, or else all."""
+        collection, mark = self.db.documents(name), self.db.own.get(WATERMARK)
+        position = mark["places"].get(str(self.db.numbers[name])) if mark else None
+        if position is not None:
+            written: dict[str, Document] = {}
+            with suppress(HistoryLostError):
+                reader, end = ChangeReader(collection, position), ChangeReader(collection).sequence
+                while reader.sequence < end and reader.read():
+                    coalesce_changes(reader, written)
+                return (each for each in collection.get_many(written) if each is not None)
+        return collection.scan()
 
     def _advance_horizon(self) -> None:
         reached = min((self.watermarks.get(name, 0) for name in self.members.all), default=0)

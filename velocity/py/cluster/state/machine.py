@@ -74,6 +74,7 @@ class DocumentStateMachine:
         open_copy = partial(self._open, name="")
         self.snapshots = Snapshots(data_dir, self.replica, self.eventual, open_copy)
         self._arranged = CatalogCursor(self.replica.engine)  # at the last `arrange`
+        self.replica.find_eventual = self.eventual.find
         self._follow_catalog()
         if not self.merger.applied[0]:
             self._import_existing()
@@ -102,7 +103,7 @@ class DocumentStateMachine:
         self.replica.clear(self.eventual.numbers)
 
     def close(self) -> None:
-        with closing(self.replica), closing(self.eventual):
+        with closing(self.eventual), closing(self.replica):
             self.snapshots.close()
             if not self.eventual.closed:
                 self.merger.store()

@@ -14,7 +14,7 @@ from itertools import islice
 from typing import Any, NamedTuple
 
 from velocity._core.document import Document
-from velocity._core.engine import CollectionBase
+from velocity._core.engine import CollectionBase, remove_expired
 from velocity._core.errors import ConflictError, StorageError
 from velocity.py.cluster.raft.members import APPLIED
 from velocity.py.cluster.state.sequences import last_begun
@@ -80,6 +80,7 @@ class Migrations:
             progress = _Progress(collection.change_count, work, attempt)
         done = sum(1 for _ in islice(progress.work, STEP_SLICES if stage == STEP else None))
         if stage == SWAP:
+            remove_expired(self._engine, copy)  # a node may have copied them in time, or not
             migration.swap(copy, sequence)
             return False
         self._progress[name] = progress

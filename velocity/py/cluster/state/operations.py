@@ -6,7 +6,6 @@ Entries of protocol version 1 may have any call.
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
@@ -18,7 +17,6 @@ from velocity._core.document import Document
 from velocity._core.errors import (
     ConflictError,
     CorruptionError,
-    DatabaseClosedError,
     QueryError,
     VelocityError,
 )
@@ -30,9 +28,11 @@ from velocity.py.cluster.state.claims import ahead_of, choose
 from velocity.py.cluster.state.closed import is_deterministic
 from velocity.py.cluster.state.collections import ReplicaCollection
 from velocity.py.cluster.state.effects import decode_ops
+from velocity.py.cluster.state.failures import is_local
 from velocity.py.cluster.state.fences import FENCE, add_fence
 from velocity.py.cluster.state.filtered_writes import write_matches
 from velocity.py.cluster.state.migrations import MIGRATE, Migrations
+from velocity.py.cluster.state.steps import EventualLookup, Steps
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.language.arguments import Sort
 from velocity.py.rpc.dispatch import execute, parse
@@ -53,13 +53,6 @@ Search = tuple[Named, Mapping[str, Any], Sort, bytes]
 # A collection, a deterministic filter or the two bounds of a scan, and a number of documents.
 # Or a collection, None, and its checksum.
 Count = tuple[Named, Mapping[str, Any] | list[Any] | None, int]
-RECURSION_LIMIT = 1000  # Python's default, which suffices for any value that can be stored
-
-# These depend on the disk, the memory, the threads, the installation or the warning filters.
-_LOCAL = (
-    CorruptionError, DatabaseClosedError, OSError, MemoryError, RuntimeError, SystemError,
-    ImportError, Warning,
-)  # fmt: skip
 
 
 class Pause(NamedTuple):
@@ -84,8 +77,11 @@ class Effects(list[int]):
 class Operations:
     """The operations on one open replica. `meta` is its internal collection."""
 
-    def __init__(self, db: VelocityDB, meta: EmbeddedCollection) -> None:
+    def __init__(
+        self, db: VelocityDB, meta: EmbeddedCollection, find_eventual: EventualLookup
+    ) -> None:
         self._db, self._meta = db, meta
+        self.steps = Steps(meta._engine, self._collection, find_eventual)
         self.migrations = Migrations(
             meta, self._collection, lambda collection: f"{LOADED}{collection._number}" in meta
         )
@@ -98,6 +94,7 @@ class Operations:
             PAUSE: Pause,
             RECORDS: self._records,
             WRITE_MATCHES: self._write_matches,
+            **self.steps.operations,
         }
 
     def run(self, call: dict[str, Any], version: int) -> Any:
@@ -116,6 +113,8 @@ class Operations:
         if is_closed and not is_deterministic(parsed.method.name, parsed.args, parsed.kwargs):
             # It was queued just before the cluster's protocol version changed.
             raise ConflictError(f"{parsed.method.name} must be evaluated before it is proposed")
+        if self.steps.are_enabled and parsed.method.name == "expire":
+            return None  # it only fills an entry
         return execute(self._db, parsed, Session())
 
     def _collection(self, named: Named) -> ReplicaCollection:
@@ -225,12 +224,3 @@ class Operations:
 
     def _decoded(self, data: bytes) -> Iterator[Op]:
         return decode_ops(data, self._collection)
-
-
-def is_local(error: BaseException) -> bool:
-    """Whether other nodes may have applied the call that raised `error`, so that this one must
-    stop. Any other error follows from the call and the replicated data.
-    """
-    if isinstance(error, RecursionError):
-        return sys.getrecursionlimit() < RECURSION_LIMIT
-    return isinstance(error, _LOCAL)

@@ -25,12 +25,10 @@ from velocity._core.engine import (
 )
 from velocity._core.errors import ConflictError, HistoryLostError
 from velocity.py.cluster.state.clocks import clock_of
-from velocity.py.cluster.state.last_write_wins import Merger, Write, WriteRow, write_row
+from velocity.py.cluster.state.last_write_wins import WATERMARK, Merger, Write, WriteRow, write_row
 from velocity.py.cluster.state.rewrite_outbox import RewriteOutbox
 from velocity.py.wire.values import EncodedValue, encode_value
 
-# The document that stores the feed positions sent so far. Its stamp is the node's next watermark.
-WATERMARK = "mark"
 BATCH_BYTES = 1 << 20  # limit on the documents in one payload, unless a single one is larger
 BATCH_COUNT = 2000
 # Payloads' worth of changes that are read at once, so that later writes supersede earlier ones.

@@ -5,8 +5,8 @@ stores the *marker*: the applied index, and the number of completed calls of the
 crash the node replays the log from there.
 
 Most calls are one batch, whose marker counts them as completed. The others are idempotent, and
-their markers are `running`, so a crash repeats them. Each entry ends by removing the documents that
-have expired, so the state at an index does not depend on when a node happened to remove them.
+their markers are `running`, so a crash repeats them. Only entries remove expired documents, so the
+state at an index does not depend on a node's clock.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple, TypeVar, cast
 
 from velocity._core.engine import (
     BatchApplier,
@@ -45,10 +45,11 @@ from velocity.py.cluster.raft.log import LogEntry
 from velocity.py.cluster.raft.members import APPLIED, MEMBERS, REPLICA_META, Members
 from velocity.py.cluster.state.checksum import Checksum
 from velocity.py.cluster.state.collections import ReplicaCollection
+from velocity.py.cluster.state.failures import is_local
 from velocity.py.cluster.state.fences import count_fences, fenced_connections
 from velocity.py.cluster.state.history import History, Tip
 from velocity.py.cluster.state.migrations import MIGRATE
-from velocity.py.cluster.state.operations import RECORDS, Operations, is_local
+from velocity.py.cluster.state.operations import RECORDS, Operations
 from velocity.py.cluster.state.queues import (
     QUEUE_CALLS,
     Queues,
@@ -71,6 +72,7 @@ from velocity.py.cluster.state.sequences import (
     last_applied,
     last_begun,
 )
+from velocity.py.cluster.state.steps import END_FILL, REMOVE_EXPIRED, EventualLookup
 from velocity.py.embedded.backend import embedded_backend, engine_of
 from velocity.py.embedded.collection import direct
 from velocity.py.records.enums import Consistency
@@ -82,8 +84,10 @@ from velocity.py.wire.values import decoded
 T = TypeVar("T")
 
 BY_ID = method_names(fast_path=True, by_id="one", access=Access.WRITE)
-CATALOG_CHANGES = {method.wire for method in METHODS.values() if method.changes_catalog} | {MIGRATE}
-REPEATED = {*CATALOG_CHANGES, METHODS["clear"].wire, METHODS["expire"].wire}  # after a crash
+CATALOG_CHANGES = {method.wire for method in METHODS.values() if method.changes_catalog}
+CATALOG_CHANGES |= {MIGRATE, END_FILL}
+# The calls that a crash repeats.
+REPEATED = {*CATALOG_CHANGES, METHODS["clear"].wire, METHODS["expire"].wire, REMOVE_EXPIRED}
 STEP_BACK = 5_000_000_000  # ns; the clock follows an entry whose time is further behind it
 SESSIONS_MAX = 1000  # the number of most recent sessions that are remembered
 
@@ -157,11 +161,13 @@ class Replica:
         self._in_entry = threading.Lock()  # held while the batches of an entry are applied
         self._swaps = 0  # the number of those that have completed
         self.is_discarded = False  # it has no documents until a snapshot is installed
+        self.find_eventual: EventualLookup = lambda name, number: None  # the machine sets it
         self.history = History(self.reading)
         remove_replaced(directory)
         self._open((start, members))
 
     def close(self) -> None:
+        self.steps.discard_all()
         self.db.close()
         self.history.close()
 
@@ -209,7 +215,8 @@ class Replica:
             int(each.id[1:], 16): _SessionState(each["floor"], set(each["seen"]), each["clock"])
             for each in meta.scan(prefix="s")
         }
-        self._operations = Operations(db, meta)
+        self._operations = Operations(db, meta, lambda *named: self.find_eventual(*named))
+        self.steps = cast(ReplicaBackend, db._backend).steps = self._operations.steps
         self._marker = Marker(meta, APPLIED)
         self.queues = Queues(db, self._marker, at.get("progress"))
         methods = {name: getattr(ReplicaCollection, name) for name in BY_ID}
@@ -264,6 +271,7 @@ class Replica:
     ) -> None:
         if batch is not None and self.skips(batch):
             batch = None
+        self.steps.are_enabled = capabilities.BOUNDED_STEPS.is_in(members.version)
         with self._in_entry, self._applying:
             if batch is not None and capabilities.SEQUENCE_SPANS.is_in(members.version):
                 self._enter_span(members.cluster, term, batch.time)
@@ -284,6 +292,7 @@ class Replica:
         if batch is not None:
             self._on_applied(batch, replies)
         self._sessions = sessions  # last: a proposer fails the calls of a batch that is a duplicate
+        self.steps.discard_unused(self._clock)
         if self._operations.migrations.has_copies:
             with self._applying:
                 self._operations.migrations.drop_abandoned()
@@ -363,18 +372,24 @@ class Replica:
         return replies
 
     def _finish(self, batch: CallBatch) -> None:
-        """Remove the expired documents, and unblock the jobs whose turn has come."""
+        """Unblock the jobs whose turn has come. Without steps, also remove all that has expired."""
         keyed = self.queues.have_keys(batch.version)
         with fixed_time(self._clock + 1):
-            if keyed or has_expired(self.engine):
+            expires = not self.steps.are_enabled and has_expired(self.engine)
+            if keyed or expires:
                 self._marker.set(self._state(len(batch.calls), running=True))
-                remove_expired(self.engine)
+                if expires:
+                    remove_expired(self.engine)
                 if keyed:
                     self.queues.unblock()
         self._clock += keyed  # the next call must not give those jobs the same timestamp
 
     def _step_back(self, time: int) -> None:
         """Return from a time that was ahead. Sessions from then must not outlast later ones."""
+        with fixed_time(self._clock + 1):
+            self._marker.set(self._state(running=True))
+            self.steps.step_back()
+            self._marker.set(None)
         self._clock = time
         self._sessions = {
             session: state._replace(clock=min(state.clock, time))
@@ -565,6 +580,7 @@ class Replica:
     def _replace_engine(self, prepare: Callable[[str], None]) -> None:
         """Close the engine, prepare its directory, and open that. Reads wait and then repeat."""
         with self._swapping:
+            self.steps.discard_all()
             self.db.close()
             prepare(self.directory)
             self._open()

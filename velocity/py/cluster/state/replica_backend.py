@@ -28,6 +28,7 @@ from velocity.py.cluster.state.history import History, ReplicaReader
 from velocity.py.cluster.state.reservations import PREFIX as RESERVATIONS
 from velocity.py.cluster.state.reservations import reject_if_reserved
 from velocity.py.cluster.state.sequences import NUMBERING
+from velocity.py.cluster.state.steps import Steps
 from velocity.py.config.settings import Config
 from velocity.py.embedded.backend import EmbeddedBackend, engine_of
 from velocity.py.embedded.collection import EmbeddedCollection, direct
@@ -51,6 +52,8 @@ class ReplicaConfig(Config):
 
 class ReplicaBackend(EmbeddedBackend):
     """The backend of one open replica."""
+
+    steps: Steps | None = None  # once the replica is loaded
 
     def __init__(self, config: ReplicaConfig, history: History, whole: Backend | None) -> None:
         super().__init__(config, ReplicaCollection)
@@ -76,6 +79,12 @@ class ReplicaBackend(EmbeddedBackend):
         if name != REPLICA_META:
             self._check_new_name(name)
         return super().create_collection(name, schema, level, native_types, shard)
+
+    def evolve(self, collection: Collection, schema: Schema | None) -> None:
+        if self.steps is not None and self.steps.are_enabled:
+            self.steps.install_schema(direct(collection), schema)
+        else:
+            super().evolve(collection, schema)
 
     def _check_new_name(self, name: str) -> None:
         try:
