@@ -45,13 +45,13 @@ class Follower:
         self.replica.close()
         self.pin.close()
 
-    def apply(self, log, version=1):
+    def apply(self, log, version=1, members=MEMBERS):
         """Apply the entries that are missing, and return the checksum after each."""
         checksums = {}
         for index, (seconds, calls) in enumerate(log, 2):
             if index > self.replica.applied[0]:
                 batch = CallBatch(1, index, index, THEN + seconds * SECOND, calls, version)
-                self.replica.apply(index, 1, batch, MEMBERS)
+                self.replica.apply(index, 1, batch, members)
                 checksums[index] = self.replica.checksum()
         return checksums
 

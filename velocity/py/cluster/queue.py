@@ -12,6 +12,7 @@ from velocity._core.engine import JobWaiter, Renewer, check_write, queue_call_jo
 from velocity._core.errors import MemoryLimitError, NotFoundError, QueryError
 from velocity._core.waiting import steady_clock
 from velocity.py.api.dry_run import validate_ops
+from velocity.py.api.indexes import index_definition
 from velocity.py.api.methods import METHODS
 from velocity.py.api.queue import events
 from velocity.py.api.queue.documents import DUE_INDEX, KEY_INDEX, ORDER, SLOT_INDEX
@@ -23,6 +24,7 @@ from velocity.py.api.queue.store import NO_KEYWORDS, VERBS, JobStore
 from velocity.py.cluster.node.admission import admit, headroom, result_size
 from velocity.py.cluster.raft.capabilities import CURRENT_QUEUE_RULES, QUEUE_OPERATIONS, Capability
 from velocity.py.cluster.writes.long_searches import LongSearchError
+from velocity.py.cluster.writes.steps import prepare_index
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.embedded.queue import EngineJobStore
 
@@ -231,6 +233,8 @@ class ReplicatedJobStore(RuledJobStore):
     def _require_index(self, index: dict[str, Any]) -> None:
         """It is not subject to max_memory, because the queue must be drained."""
         if all(each.name != index["name"] for each in self._read(lambda local: local.indexes)):
+            definition = index_definition(index["fields"], False, index["where"], index["name"])
+            prepare_index(self._proposer, self.jobs, definition, is_essential=True)
             self._propose(self._proposer.encoder(METHODS["create_index"], self.jobs)((), index))
 
     def _propose(self, message: bytes) -> Any:

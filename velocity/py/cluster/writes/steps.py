@@ -38,17 +38,24 @@ SPARE_SHARE = 16  # one in so many steps is added, for nodes whose documents are
 FILL_COUNT, FILL_BYTES = 2048, 2 << 20  # a step of a fill ends after either
 
 
-def prepare_index(proposer: Proposer, collection: Collection, index: IndexDefinition) -> None:
-    """Make every node build an index, so that the entry of `create_index` is brief."""
-    _prepare(proposer, collection, PREPARE_INDEX, index._asdict())
+def prepare_index(
+    proposer: Proposer, collection: Collection, index: IndexDefinition, is_essential: bool = False
+) -> None:
+    """Make every node build an index, so that the entry of `create_index` is brief.
+
+    An essential index is also built when the cluster is full.
+    """
+    _prepare(proposer, collection, PREPARE_INDEX, index._asdict(), is_essential)
 
 
 def prepare_schema(proposer: Proposer, collection: Collection, schema: Schema | None) -> None:
     """Like `prepare_index`, for the checks and the indexes of `evolve`."""
-    _prepare(proposer, collection, PREPARE_SCHEMA, schema)
+    _prepare(proposer, collection, PREPARE_SCHEMA, schema, False)
 
 
-def _prepare(proposer: Proposer, collection: Collection, method: str, definition: Any) -> None:
+def _prepare(
+    proposer: Proposer, collection: Collection, method: str, definition: Any, is_essential: bool
+) -> None:
     if not proposer.supports(capabilities.BOUNDED_STEPS):
         return
     message = _step(proposer, collection, method, definition)
@@ -62,6 +69,8 @@ def _prepare(proposer: Proposer, collection: Collection, method: str, definition
                 effect="Nothing was changed",
                 remedy="Try again",
             )
+        if not is_essential:
+            admit(proposer.node, len(message))
         if stage is Stage.WAITING:
             time.sleep(WAIT)
     for _ in range(steps // SPARE_SHARE):
@@ -70,7 +79,6 @@ def _prepare(proposer: Proposer, collection: Collection, method: str, definition
 
 def _advance(proposer: Proposer, message: bytes) -> Stage:
     """Propose a step of a preparation. Whatever becomes of it, the call has had no effect."""
-    admit(proposer.node, len(message))
     try:
         progress: Progress = proposer.propose(message, ())
     except UnavailableError:
