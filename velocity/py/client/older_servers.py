@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from velocity._core.errors import ConfigError, revisions_unsupported
 from velocity.py.api.backend import no_queue_rules
-from velocity.py.api.methods import METHODS, Method
+from velocity.py.api.methods import Method
 from velocity.py.api.queue.events import needs_current_rules
 from velocity.py.api.revisions import expects_revision
 from velocity.py.rpc.snapshot_backend import token_of
@@ -48,13 +48,13 @@ class Fallback(NamedTuple):
     """What becomes of the calls that need a feature, on a server without it.
 
     Attributes:
-        methods: The names of their methods, or None for all.
-        when: Selects among the calls of these methods, unless it is None.
+        method: The name of their method, or None for any.
+        when: Selects among the calls of that method, unless it is None.
         rewrite: Returns the call to send instead. Without it, the call raises `error`.
     """
 
     feature: str
-    methods: Sequence[str] | None
+    method: str | None
     when: Callable[[Call], object] | None = None
     error: Callable[[], Exception] = OlderServerError
     rewrite: Callable[[Call], Call] | None = None
@@ -75,6 +75,10 @@ def _expects_revision(call: Call) -> bool:
 def _needs_delays(call: Call) -> bool:
     event, _, duration, backoff = call.args
     return needs_current_rules(event, duration, backoff)
+
+
+def _writes_in_batches(call: Call) -> bool:
+    return call.method.writes_documents and "batch_size" in call.kwargs
 
 
 def _passes(keyword: str) -> Callable[[Call], bool]:
@@ -126,40 +130,36 @@ def no_load() -> ConfigError:
     )
 
 
-_WRITES = [name for name, method in METHODS.items() if method.writes_documents]
-_BOUNDED = [name for name, method in METHODS.items() if method.bounded]
-
 # The first row that raises decides the error.
 FALLBACKS = (
     # The call fails. Without its feature, a read of a snapshot would return live data.
     Fallback(features.SNAPSHOTS, None, _reads_snapshot, lost_snapshot),
-    Fallback(features.SNAPSHOTS, ["snapshot"], error=_no_snapshots),
-    Fallback(features.QUEUE_RULES, ["commit", "revalidate"], _completes_jobs, no_queue_rules),
-    Fallback(
-        features.REVISIONS,
-        ["compare_and_swap", "transact"],
-        _expects_revision,
-        revisions_unsupported,
-    ),
-    Fallback(features.TYPES, ["create_collection"], _passes("native_types"), _no_native_types),
-    Fallback(features.TYPES, ["migrate_types"], error=_no_native_types),
+    Fallback(features.SNAPSHOTS, "snapshot", error=_no_snapshots),
+    Fallback(features.REVISIONS, "compare_and_swap", _expects_revision, revisions_unsupported),
+    Fallback(features.REVISIONS, "transact", _expects_revision, revisions_unsupported),
+    Fallback(features.QUEUE_RULES, "commit", _completes_jobs, no_queue_rules),
+    Fallback(features.QUEUE_RULES, "revalidate", _completes_jobs, no_queue_rules),
+    Fallback(features.TYPES, "create_collection", _passes("native_types"), _no_native_types),
+    Fallback(features.TYPES, "migrate_types", error=_no_native_types),
     # The caller catches OlderServerError, and does what the comment says.
-    Fallback(features.REVALIDATION, ["revalidate"]),  # repeats its searches
-    Fallback(features.BACKFILL, ["backfill"]),  # sends an ordinary update
-    Fallback(features.FIRST_MATCH, ["first_match"]),  # takes the result of `find_one` as final
-    Fallback(features.BATCHES, _WRITES, _passes("batch_size")),  # sends each batch
-    Fallback(features.PLACEMENT, ["create_collection"], _passes("shard")),  # omits `shard`
-    Fallback(features.PLACEMENT, ["shard"]),  # treats every collection as sharded
-    Fallback(features.QUEUE_DELAYS, ["queue_apply"], _needs_delays),  # uses conditional writes
-    Fallback(features.QUEUE_EVENTS, ["queue_apply", "queue_take", "queue_enable"]),  # as 0.2.0
+    Fallback(features.REVALIDATION, "revalidate"),  # repeats its searches
+    Fallback(features.BACKFILL, "backfill"),  # sends an ordinary update
+    Fallback(features.FIRST_MATCH, "first_match"),  # takes the result of `find_one` as final
+    Fallback(features.BATCHES, None, _writes_in_batches),  # sends each batch
+    Fallback(features.PLACEMENT, "create_collection", _passes("shard")),  # omits `shard`
+    Fallback(features.PLACEMENT, "shard"),  # treats every collection as sharded
+    Fallback(features.QUEUE_DELAYS, "queue_apply", _needs_delays),  # uses conditional writes
+    Fallback(features.QUEUE_EVENTS, "queue_apply"),  # sends a change for each job
+    Fallback(features.QUEUE_EVENTS, "queue_take"),  # sends a claim
+    Fallback(features.QUEUE_EVENTS, "queue_enable"),  # reports that rules are unsupported
     # The call fails, unless a row above has replaced it.
-    Fallback(features.LIMITS, _BOUNDED, lambda call: call.has_deadline, _no_timeouts),
+    Fallback(features.LIMITS, None, lambda call: call.has_deadline, _no_timeouts),
     # The call is sent in an earlier form.
-    Fallback(features.LIMITS, ["config"], rewrite=lambda call: call._replace(args=())),
-    Fallback(features.LIMITS, ["commit"], rewrite=_with_required_documents),
-    Fallback(features.UNMET, ["commit"], rewrite=lambda call: call._replace(unmet=False)),
-    Fallback(features.PAGE_LEVELS, ["scan_page"], _has_keywords, rewrite=_without_keywords),
-    Fallback(features.SUMMARIES, ["watch"], _has_keywords, rewrite=_without_keywords),
+    Fallback(features.LIMITS, "config", rewrite=lambda call: call._replace(args=())),
+    Fallback(features.LIMITS, "commit", rewrite=_with_required_documents),
+    Fallback(features.UNMET, "commit", rewrite=lambda call: call._replace(unmet=False)),
+    Fallback(features.PAGE_LEVELS, "scan_page", _has_keywords, rewrite=_without_keywords),
+    Fallback(features.SUMMARIES, "watch", _has_keywords, rewrite=_without_keywords),
 )
 
 
@@ -170,7 +170,7 @@ def fallbacks_of(call: Call) -> list[Fallback]:
 
 @cache
 def _rows_of(method: str) -> list[Fallback]:
-    return [row for row in FALLBACKS if row.methods is None or method in row.methods]
+    return [row for row in FALLBACKS if row.method in (None, method)]
 
 
 def adapted(call: Call, fallbacks: Sequence[Fallback], offered: Features) -> Call:
