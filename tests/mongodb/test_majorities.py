@@ -164,4 +164,4 @@ def test_calls_end_while_only_the_arbiter_supports_the_primary(has_router):
             db["items"].put("replicated", {"n": 10})
             assert not list(stored[catalog.CATALOG].find({"lease.token": {"$gt": ""}}))
             in_time(lambda: db["items"].create_index("n"))
-            assert db["items"].explain({"n": 1})["index"] == "n_1"
+            assert db["items"].explain({"n": 1})["index"] == ["n_1"]
