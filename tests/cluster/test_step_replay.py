@@ -9,7 +9,6 @@ import pytest
 
 import velocity
 from support.cluster.followers import MEMBERS, SECOND, THEN, Follower, call, create
-from velocity._core.engine import list_expired
 from velocity.py.cluster.raft.capabilities import NEWEST_VERSION
 from velocity.py.cluster.state.replica import Failure
 from velocity.py.cluster.state.steps import Progress, Stage
@@ -145,7 +144,7 @@ def test_expiry_continues_after_a_restart_and_a_snapshot(tmp_path):
         apply(leader, log)
         leader.replica.set_clock(THEN + 10 * SECOND)
         for step in range(COUNT):
-            if not (listed := list_expired(leader.replica.engine)[0]):
+            if not (listed := leader.replica.steps.list_expired()[0]):
                 break
             log.append((10, [removal_of(listed)]))
             assert len(listed) < 64 << 10
@@ -165,3 +164,10 @@ def test_a_malformed_list_of_expired_documents_is_rejected(tmp_path, listed):
     with closing(Follower(tmp_path / "one")) as one:
         apply(one, [(0, [removal_of(listed)])])
         assert list(map(outcome, one.replies)) == [velocity.SchemaError]
+
+
+def test_an_expired_document_does_not_return_when_the_clock_steps_back(tmp_path):
+    log = [(0, [create("jobs"), on_jobs("put", "a", {}, ttl=50)]), (100, [NOTHING])]
+    with closing(Follower(tmp_path / "one")) as one:
+        apply(one, [*log, (1, [on_jobs("insert", "a", {})])])
+        assert one.replies[-1] == 1

@@ -114,7 +114,7 @@ static vel_status find_misplaced(queue_step *s, job_bytes key) {
 static vel_status key_plan(queue_step *s, job_bytes key) {
     vel_status status = find_misplaced(s, key);
     if (status) return status;
-    /* Replicas examine a key at different times, so they leave this to a claim or the entry. */
+    /* Replicas examine a key at different times, so they leave this to a claim or to expiry. */
     if (queue_job_has_expired(s->q, &s->job))
         return s->q->is_replica ? VEL_NOT_FOUND : expiry_plan(s, &s->job);
     s->id = found_id(&s->job);
