@@ -548,10 +548,13 @@ static vel_status replacement_store(vel_engine *e, const replacement *r, catalog
     if (!status) {
         /* Both have the name for a moment, so a lookup always finds one of them. */
         commit_lock_take(&e->commit_lock);
+        uint64_t checksum = r->copy->checksum;  /* it counts once the copy has the name */
+        replica_add_checksum(e, r->copy, -checksum);
         leaf_lock(&e->lookup_lock);
         catalog_swap_name(e, r->copy, name);
         r->c->listed = false;
         pthread_mutex_unlock(&e->lookup_lock);
+        replica_add_checksum(e, r->copy, checksum);
         catalog_mark_dropped(e, r->c);
         commit_lock_release(&e->commit_lock);
     }

@@ -17,10 +17,11 @@ vel_status replica_track(vel_engine *e, vel_collection *c, vel_error *error);
 VEL_INLINE void replica_add_checksum(vel_engine *e, vel_collection *c, uint64_t change) {
     if (!c->tracked) return;
     c->checksum += change;
+    if (collection_is_copy(c)) return;  /* its documents differ between replicas */
     /* An odd factor loses no bits, and ties the documents to their collection. */
     e->checksum += change * (2 * (uint64_t)c->id + 1);
 }
-/* The checksum of the documents of all tracked collections. */
+/* The checksum of the documents of all tracked collections, other than copies. */
 uint64_t replica_checksum(const vel_engine *e);
 /* Give the next collection an id of at least `id`. */
 void replica_skip_ids(vel_engine *e, uint32_t id);

@@ -14,7 +14,7 @@ from itertools import islice
 from typing import Any, NamedTuple
 
 from velocity._core.document import Document
-from velocity._core.engine import CollectionBase, remove_expired
+from velocity._core.engine import CollectionBase, remove_expired, track_checksum
 from velocity._core.errors import ConflictError, StorageError
 from velocity.py.cluster.raft.members import APPLIED
 from velocity.py.cluster.state.sequences import last_begun
@@ -95,12 +95,17 @@ class Migrations:
         return copy
 
     def drop_abandoned(self) -> None:
-        """Drop the copies without a lease. Call it between entries."""
+        """Drop the copies without a lease. Call it between entries.
+
+        The checksums of the others are maintained from now on, so that a swap need not read them.
+        """
         names = self._engine.list_collections(copies=True)
         self.has_copies = bool(names)
         with fixed_time(1), suppress(StorageError):  # only entries remove expired documents
             for name in names:
-                if name not in self._meta:
+                if name in self._meta:
+                    track_checksum(CollectionBase(self._engine, name))
+                else:
                     self._progress.pop(name, None)
                     self._engine.drop_collection(name)
 
