@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from functools import wraps
 from threading import get_ident
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from velocity._core.document import Document
 from velocity._core.engine import JobWaiter, Renewer, check_write, queue_call_jobs
@@ -32,6 +33,7 @@ if TYPE_CHECKING:
     from velocity.py.cluster.replicated import ReplicatedCollection
 
 T = TypeVar("T")
+Call = TypeVar("Call", bound=Callable[..., Any])
 
 CLAIM_GROWTH = 256  # bytes that a claim adds to a job and its indexes, at most
 CLAIMS_WHEN_FULL = 64  # a claim of this many jobs needs no free memory
@@ -59,6 +61,18 @@ class LegacyJobStore(JobStore):
             return super()._update_first(filter, update)
         finally:
             backend.writes.count += 1
+
+
+def _operation(call: Call) -> Call:
+    """Leave a call to the LegacyJobStore while the cluster's protocol version lacks it."""
+
+    @wraps(call)
+    def choose_store(store: ReplicatedJobStore, *args: Any) -> Any:
+        if store._proposer.reaches(_capability_for(call.__name__, args)):
+            return call(store, *args)
+        return getattr(store._legacy, call.__name__)(*args)
+
+    return cast("Call", choose_store)
 
 
 class ReplicatedJobStore(RuledJobStore):
@@ -114,16 +128,14 @@ class ReplicatedJobStore(RuledJobStore):
         if lacks_slot_index(self.jobs):
             self._require_index(SLOT_INDEX)
 
+    @_operation
     def put(self, jobs: Sequence[Sequence[Any]], *terms: Any) -> Any:
-        if not self._proposer.reaches(QUEUE_OPERATIONS):
-            return self._legacy.put(jobs, *terms)
         message = self._message("put", self._storable(jobs), *terms)
         admit(self._node, len(message))
         return self._propose(message)
 
+    @_operation
     def take(self, request: ClaimRequest) -> Taken | None:
-        if not self._proposer.reaches(QUEUE_OPERATIONS):
-            return self._legacy.take(request)
         topics, limit = list(request.topics), request.limit
         while limit > CLAIMS_WHEN_FULL and not self._fits(limit * CLAIM_GROWTH):
             limit //= 2
@@ -142,15 +154,13 @@ class ReplicatedJobStore(RuledJobStore):
     def claim(self, request: ClaimRequest) -> Sequence[Claimed]:
         """A client of 0.2.0 does not notice that its claim has committed late."""
         began = steady_clock()
-        claim = super().claim if self._proposer.reaches(QUEUE_OPERATIONS) else self._legacy.claim
         time_limit = self._read(stored_settings).get("time_limit", 0)
-        taken = Taken(request.lease, time_limit, 0, claim(request))
+        taken = Taken(request.lease, time_limit, 0, super().claim(request))
         held, _ = confirmed(self, taken, request.token, began)
         return held.jobs
 
+    @_operation
     def apply(self, event: int, jobs: events.Targets, duration: int, backoff: int) -> Any:
-        if not self._proposer.reaches(_capability_for(event, duration, backoff)):
-            return self._legacy.apply(event, jobs, duration, backoff)
         targets = jobs if event == events.RENEW else self._storable(jobs)
         message = self._message("apply", event, targets, duration, backoff)
         if event == events.DONE:
@@ -160,11 +170,10 @@ class ReplicatedJobStore(RuledJobStore):
             message = self._message("apply", event, without_errors, duration, backoff)
         return self._propose(message)
 
+    @_operation
     def change(
         self, id: str, token: int, fields: Mapping[str, Any] | None, delay: int, ttl: int
     ) -> Any:
-        if not self._proposer.reaches(QUEUE_OPERATIONS):
-            return self._legacy.change(id, token, fields, delay, ttl)
         if fields and "error" in fields and not self._fits(result_size(fields)):
             fields = {**fields, "error": None}
         targets = self._storable([[id, token, fields]])
@@ -176,7 +185,7 @@ class ReplicatedJobStore(RuledJobStore):
 
         Requires: `queue_call_jobs` accepts its payload, of `size` bytes.
         """
-        if not self._proposer.supports(QUEUE_OPERATIONS):
+        if not self._proposer.supports(_capability_for(verb, args)):
             return False
         match verb, args:
             case "take", _:
@@ -185,9 +194,8 @@ class ReplicatedJobStore(RuledJobStore):
                 return fits and _has_work(self.jobs._in_replica(), request.topics)
             case ("renew", _) | ("apply", [events.RENEW, *_]):
                 return True
-            case "apply", [event, jobs, duration, backoff]:
-                if not self._proposer.supports(_capability_for(event, duration, backoff)):
-                    return False
+            case "apply", [_, jobs, _, _]:
+                pass
             case "change", [id, token, fields, _, _]:
                 jobs = [[id, token, fields]]
             case _:
@@ -246,10 +254,13 @@ class ReplicatedJobStore(RuledJobStore):
             self.jobs._backend.writes.count += 1
 
 
-def _capability_for(event: int, duration: int, backoff: int) -> Capability:
-    """Return what the cluster needs so that an entry can carry this event."""
-    is_new = events.needs_current_rules(event, duration, backoff)
-    return CURRENT_QUEUE_RULES if is_new else QUEUE_OPERATIONS
+def _capability_for(verb: str | None, args: Sequence[Any]) -> Capability:
+    """Return what the cluster needs so that an entry can carry this call."""
+    if verb == "apply":
+        event, _, duration, backoff = args
+        if events.needs_current_rules(event, duration, backoff):
+            return CURRENT_QUEUE_RULES
+    return QUEUE_OPERATIONS
 
 
 def _has_work(local: EmbeddedCollection, topics: Sequence[str]) -> bool:
