@@ -33,7 +33,7 @@ class Leaderless:
         c = self._consensus
         now = c.clock()
         if c.is_leader:
-            self._led_at = now - c.read_index.unconfirmed_for()
+            self._led_at = now - c.election.unfollowed_for()
         silence = now - max(self._led_at, c.election.last_contact)
         heard = (name for name in c.voters if name == c.name or self._is_heard(name))
         is_lost = silence > c.timing.election_timeout and (

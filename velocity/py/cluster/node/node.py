@@ -255,13 +255,13 @@ class Node(Driver):
         if wall is not None:  # a plain keepalive
             self._clock.record(peer, wall)
         elif self._stopped is None:
-            self._inbox.append((self._deliver, (hello, message)))
+            self._inbox.append((self._deliver, (hello, message, steady_clock())))
             if not self._can_wait(message):
                 self._drive(wait=False, full_tick=message["type"] not in STEP_KINDS)
 
-    def _deliver(self, hello: dict[str, Any], message: Message) -> None:
+    def _deliver(self, hello: dict[str, Any], message: Message, arrived_at: float) -> None:
         if self.peers.is_current(hello):  # which may have changed while the message was queued
-            self._consensus.receive(hello["from"], message)
+            self._consensus.receive(hello["from"], message, arrived_at)
 
     def _can_wait(self, message: Message) -> bool:
         """Whether a message is a report, or acknowledges only committed entries."""

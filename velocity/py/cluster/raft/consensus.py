@@ -35,6 +35,7 @@ from velocity.py.cluster.raft.timing import Timing
 # After these messages, `step` does all that cannot wait for the next `tick`.
 STEP_KINDS = {
     Kind.APPEND_ENTRIES, Kind.APPEND_RESPONSE, Kind.PROPOSE, Kind.READ_INDEX, Kind.READ_GRANTED,
+    Kind.FRAGMENT, Kind.FRAGMENT_ACK,
 }  # fmt: skip
 
 
@@ -194,8 +195,11 @@ class Consensus(SyncObjAdapter):
             self.persist()
         self.read_index.serve()
 
-    def receive(self, peer: str, message: Message) -> None:
+    def receive(self, peer: str, message: Message, arrived_at: float | None = None) -> None:
+        """Handle a message. One that has waited in a queue comes with its time of arrival."""
         syncobj_time.clock = self.clock
+        if message["type"] == Kind.APPEND_RESPONSE and self._is_current(message):
+            self.fragments.on_response(peer, message["echo"][1], arrived_at or self.clock())
         if message["type"] != Kind.KEEPALIVE:  # which does not show that the peer receives anything
             self.membership.last_heard[peer] = self.clock()
         handler = self.HANDLERS.get(message["type"])
@@ -364,8 +368,11 @@ class Consensus(SyncObjAdapter):
             m["prevLogTerm"] = log.term_at(previous)
         m["prevLogIdx"], m["entries"] = previous, entries
 
+    def _is_current(self, response: Message) -> bool:
+        return self.is_leader and response["term"] == self.term
+
     def _on_append_response(self, peer: str, m: Message) -> None:
-        if not self.is_leader or m["term"] != self.term or self.next_index(peer) is None:
+        if not self._is_current(m) or self.next_index(peer) is None:
             return
         self.read_index.on_ack(peer, m["echo"])
         self._note_follower_state(peer, m)

@@ -1,9 +1,11 @@
 """Sends large messages in fragments, so that heartbeats and votes pass them on a slow link.
 
 Nothing can pass data that is already in the network's buffers. So the receiver acknowledges each
-fragment, and the sender has only as much in flight as the link has just delivered in a fraction of
-the election timeout. A message continues after a lost fragment. If its last fragment has been sent
-by then, it is lost as any other message can be.
+fragment, and the sender limits what it has in flight (congestion.py). A link can become slow at any
+time, so fragments and their acknowledgements also count as heartbeats and responses.
+
+A message continues after a lost fragment. If its last fragment has been sent by then, it is lost as
+any other message can be.
 """
 
 from __future__ import annotations
@@ -11,10 +13,11 @@ from __future__ import annotations
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from velocity._core.loggers import logger
 from velocity.py.cluster.raft import capabilities
+from velocity.py.cluster.raft.congestion import DELAY_RATIO, LinkEstimate
 from velocity.py.cluster.raft.log import DATA
 from velocity.py.cluster.raft.messages import Kind, Message, pack, unpack
 from velocity.py.runtime.threads import no_op
@@ -23,8 +26,8 @@ if TYPE_CHECKING:
     from velocity.py.cluster.raft.consensus import Consensus
 
 
-DELAY_RATIO = 0.2  # of the election timeout; how long fragments may delay another message
-FRAGMENT_MAX = 512 << 10  # bytes, on a fast link
+WINDOW_PARTS = 4  # a window has at least this many fragments
+PROBE_HEAD = 64  # bytes of a probe besides its padding, at most
 
 
 @dataclass(eq=False)
@@ -39,33 +42,73 @@ class Transfer:
     offset: int = 0  # of the next fragment
 
 
+class _Fragment(NamedTuple):
+    sequence: int
+    size: int
+    sent_at: float
+    transfer: Transfer
+
+
 class _Link:
     """The transfers to one peer."""
 
     def __init__(self) -> None:
         self.queue: deque[Transfer] = deque()  # those with unsent fragments
-        self.in_flight: deque[tuple[int, int, Transfer]] = deque()  # sequence and size of each
-        self.delivered: deque[tuple[float, int]] = deque()  # time and size of recent fragments
+        self.in_flight: deque[_Fragment] = deque()
+        self.in_flight_size = 0
+        self.sample: _Fragment | None = None  # an empty fragment that measures the round trip
         self.sent_at = 0.0
         self.rewound_at = 0  # the last sequence before the current transfer went back
 
-    def delivered_since(self, time: float) -> int:
-        while self.delivered and self.delivered[0][0] < time:
-            self.delivered.popleft()
-        return sum(size for _, size in self.delivered)
-
     def transfers(self) -> list[Transfer]:
-        return [*(transfer for _, _, transfer in self.in_flight), *self.queue]
+        return list(dict.fromkeys([*(each.transfer for each in self.in_flight), *self.queue]))
 
 
 class Fragments:
     def __init__(self, consensus: Consensus) -> None:
         self.c = consensus
         self.links: defaultdict[str, _Link] = defaultdict(_Link)  # only those in recent use
+        self._estimates: defaultdict[str, LinkEstimate] = defaultdict(
+            lambda: LinkEstimate(consensus.timing)
+        )
         # Numbers transfers and fragments, differently in each run of the node.
         self._sequence = consensus.snapshots.number
         self._incoming: dict[str, tuple[int, bytearray]] = {}  # by peer, a number and its payload
         self._leader_end = 0, 0  # a term, and its leader's last index after a forwarded proposal
+
+    def _supports(self, capability: capabilities.Capability) -> bool:
+        return capability.is_in(self.c.log.latest_members()[1].version)
+
+    # --- measuring the links ---
+
+    def on_response(self, peer: str, sent_at: float, arrived_at: float) -> None:
+        """On the leader, take the round trip from a follower's response."""
+        if sent_at > self._estimates[peer].loaded_at:
+            self._add_round_trip(peer, arrived_at - sent_at)
+
+    def _add_round_trip(self, peer: str, seconds: float) -> None:
+        if not self._supports(capabilities.LONG_LINKS):
+            return
+        estimate = self._estimates[peer]
+        estimate.add_round_trip(self.c.clock(), seconds)
+        if estimate.lacks_bandwidth() and peer not in self.links:
+            padding = bytes(self.c.timing.fragment_size - PROBE_HEAD)
+            self._begin(peer, {"type": Kind.KEEPALIVE, "data": padding})
+
+    def _leader_fields(self, peer: str) -> Message:
+        """Return what a leader adds to its fragments and acknowledgements."""
+        if not (self.c.is_leader and self._supports(capabilities.LONG_LINKS)):
+            return {}
+        return {"leads": self.c.term, "round_trip": self._estimates[peer].round_trip}
+
+    def _on_contact(self, peer: str, m: Message) -> None:
+        """Handle what fragments and acknowledgements have in common."""
+        c = self.c
+        self._estimates[peer].loaded_at = c.clock()
+        if m.get("leads") == c.term and peer == c.leader:
+            c.election.on_leader_contact(m)
+            c.follow(peer, c.term)
+            self._add_round_trip(peer, m.get("round_trip", 0.0))
 
     # --- on the sender ---
 
@@ -74,17 +117,17 @@ class Fragments:
     ) -> None:
         """Send a message with `size` bytes of data. If a part of it has to wait, `on_sent` is
         called when that has been sent."""
-        c = self.c
-        if size <= c.timing.fragment_size or not capabilities.FRAGMENTS.is_in(
-            c.log.latest_members()[1].version
-        ):
-            c.send(peer, message)
-            return
+        if size > self.c.timing.fragment_size and self._supports(capabilities.FRAGMENTS):
+            self._begin(peer, message).on_sent = on_sent
+        else:
+            self.c.send(peer, message)
+
+    def _begin(self, peer: str, message: Message) -> Transfer:
         self._sequence += 1
-        link, transfer = self.links[peer], Transfer(message, pack(message), self._sequence, c.term)
-        link.queue.append(transfer)
-        self._fill_window(peer, link)
-        transfer.on_sent = on_sent
+        transfer = Transfer(message, pack(message), self._sequence, self.c.term)
+        self.links[peer].queue.append(transfer)
+        self._fill_window(peer, self.links[peer])
+        return transfer
 
     def unsent(self, peer: str, kind: str) -> Message | None:
         """Return a message of this kind whose last fragment has not been sent."""
@@ -119,45 +162,58 @@ class Fragments:
 
     def on_ack(self, peer: str, m: Message) -> None:
         self._leader_end = max(self._leader_end, (m["at"][1], m["at"][0]))
-        link = self.links.get(peer)
+        self._on_contact(peer, m)
+        if m["at"][1] == self.c.term:
+            self.c.record_contact(peer)
+        link, now = self.links.get(peer), self.c.clock()
         if link is None:
             return
-        while link.in_flight and link.in_flight[0][0] <= m["sequence"]:
-            _, size, _ = link.in_flight.popleft()
+        if link.sample and link.sample.sequence == m["sequence"]:
+            self._add_round_trip(peer, now - link.sample.sent_at)
+        while link.in_flight and link.in_flight[0].sequence <= m["sequence"]:
+            fragment = link.in_flight.popleft()
+            link.in_flight_size -= fragment.size
             if not m["reset"]:
-                link.delivered.append((self.c.clock(), size))
+                self._estimates[peer].add_delivery(now, fragment.sent_at, fragment.size)
         is_current = link.queue and link.queue[0].number == m["number"]
         if m["reset"] and is_current and m["sequence"] > link.rewound_at:
             link.queue[0].offset, link.rewound_at = m["offset"], self._sequence
         self._fill_window(peer, link)
 
     def _fill_window(self, peer: str, link: _Link) -> None:
-        c, least = self.c, self.c.timing.fragment_size
-        window = least + link.delivered_since(c.clock() - c.timing.election_timeout * DELAY_RATIO)
-        size = min(window // 2, FRAGMENT_MAX)
-        room = window - sum(each[1] for each in link.in_flight)
-        while link.queue and room >= least // 2:
+        c, estimate = self.c, self._estimates[peer]
+        window = estimate.window(c.clock())
+        size = min(window // WINDOW_PARTS, c.timing.fragment_size)
+        while link.queue and window - link.in_flight_size >= size:
             transfer = link.queue[0]
             if transfer.term != c.term:
                 link.queue.popleft()
                 continue
-            room -= self._send_fragment(peer, link, transfer, min(size, room))
+            if estimate.lacks_round_trip(c.clock()) and self._supports(capabilities.LONG_LINKS):
+                if link.in_flight:
+                    return  # the sample must not wait behind them
+                link.sample = self._send_fragment(peer, link, transfer, 0)
+                estimate.sampled_at = c.clock()
+            self._send_fragment(peer, link, transfer, size)
             if transfer.offset >= len(transfer.payload):
                 link.queue.popleft().on_sent()
 
-    def _send_fragment(self, peer: str, link: _Link, transfer: Transfer, size: int) -> int:
-        """Send up to `size` more bytes, and return their number."""
+    def _send_fragment(self, peer: str, link: _Link, transfer: Transfer, size: int) -> _Fragment:
+        """Send up to `size` more bytes."""
         self._sequence += 1
         data = transfer.payload[transfer.offset : transfer.offset + size]
         head = Message(number=transfer.number, sequence=self._sequence, offset=transfer.offset)
         transfer.offset += len(data)
         link.sent_at = self.c.clock()
+        fragment = _Fragment(self._sequence, len(data), link.sent_at, transfer)
         if data:
-            link.in_flight.append((self._sequence, len(data), transfer))
+            link.in_flight.append(fragment)
+            link.in_flight_size += len(data)
+        head.update(self._leader_fields(peer))
         self.c.send(
             peer, {"type": Kind.FRAGMENT, **head, "size": len(transfer.payload), "data": data}
         )
-        return len(data)
+        return fragment
 
     # --- large proposals, each identified by a prefix of its data ---
 
@@ -186,6 +242,9 @@ class Fragments:
 
     def on_fragment(self, peer: str, m: Message) -> None:
         c, index = self.c, 0
+        self._on_contact(peer, m)
+        if m["data"]:  # unlike empty ones, these stop if the peer receives nothing
+            c.record_contact(peer)
         if peer not in self._incoming or self._incoming[peer][0] != m["number"]:
             self._incoming[peer] = m["number"], bytearray()
         payload = self._incoming[peer][1]
@@ -197,6 +256,7 @@ class Fragments:
             self._deliver(peer, bytes(payload))  # first, so that its reply arrives first
             index = c.log.last_index if c.is_leader else 0
         head = Message(number=m["number"], sequence=m["sequence"], offset=len(payload))
+        head.update(self._leader_fields(peer))
         c.send(peer, {"type": Kind.FRAGMENT_ACK, **head, "reset": has_gap, "at": (index, c.term)})
 
     def _deliver(self, peer: str, payload: bytes) -> None:

@@ -47,8 +47,18 @@ class Election:
     def leader(self) -> str | None:
         """Return the leader's name, or None if it is unknown or has been silent for too long."""
         c = self.c
-        silence = c.read_index.unconfirmed_for() if c.is_leader else c.clock() - self.last_contact
+        silence = self.unfollowed_for() if c.is_leader else c.clock() - self.last_contact
         return str(c.leader) if c.leader and silence < c.timing.failure_timeout else None
+
+    def unfollowed_for(self) -> float:
+        """Return the seconds for which this leader has had no contact with a majority, or 0 if one
+        has confirmed it recently. Thread-safe."""
+        c = self.c
+        if not (unconfirmed := c.read_index.unconfirmed_for()):
+            return 0.0
+        now = c.clock()
+        silences = [0.0 if name == c.name else now - c.last_contact_with(name) for name in c.voters]
+        return min(unconfirmed, sorted(silences)[len(silences) // 2])
 
     def has_live_leader(self) -> bool:
         """Whether this node is the leader or is receiving heartbeats."""

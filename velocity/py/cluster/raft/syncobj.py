@@ -221,6 +221,15 @@ class SyncObjAdapter(syncobj.SyncObj):  # type: ignore[misc]
             following[node] = matched[node] + 1
         self._SyncObj__lastResponseTime[node] = self.clock()
 
+    def record_contact(self, peer: str) -> None:
+        """On the leader, count a follower as responsive although its responses are delayed."""
+        if self.is_leader:
+            self._SyncObj__lastResponseTime[_peer(peer)] = self.clock()
+
+    def last_contact_with(self, peer: str) -> float:
+        """On the leader, return when a follower was last responsive. Thread-safe."""
+        return float(self._SyncObj__lastResponseTime.get(_peer(peer), 0.0))
+
     def commit(self) -> bool:
         """Commit up to the last entry of this term that a majority has, and return whether that is
         new. The leader's own log must be synced."""
