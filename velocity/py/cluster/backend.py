@@ -27,6 +27,7 @@ from velocity.py.api.backend import Backend, BackendSnapshot, Capabilities, Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import Call
+from velocity.py.api.watch import Watch
 from velocity.py.cluster.backup import remove_temporary
 from velocity.py.cluster.bootstrap import bootstrap
 from velocity.py.cluster.local_names import LocalNames
@@ -192,6 +193,7 @@ class NodeBackend(EmbeddedBackend):
 
     def _close_node(self) -> None:
         try:
+            self.node.share_commit_index()
             self.node.prepare_to_close()
             self._stop_serving()
         finally:
@@ -200,6 +202,9 @@ class NodeBackend(EmbeddedBackend):
             self.sender.join()
             self._replicated.close()
             self._protection.close()
+
+    def on_part_watched(self, watch: Watch) -> None:
+        self.node.listeners.add_watch(watch)
 
     def prepare_for_tasks(self) -> None:
         self.replicated.prepare_for_tasks()

@@ -93,8 +93,9 @@ class ReplicatedJobStore(RuledJobStore):
         return self._node.now()
 
     def wait(self, topics: Sequence[str], duration: int) -> int:
-        self._catch_up()  # fails on a partitioned node
-        return self._read(lambda local: EngineJobStore(local).wait(topics, duration))
+        with self._node.listeners.waiting():
+            self._catch_up()  # fails on a partitioned node
+            return self._read(lambda local: EngineJobStore(local).wait(topics, duration))
 
     def run_renewer(self, renewer: Renewer) -> events.Targets | None:
         return renewer.run(batches=self._proposer.supports(QUEUE_OPERATIONS))

@@ -325,7 +325,17 @@ class EmbeddedBackend(Backend):
     ) -> Watch:
         from velocity.py.api.watch import Watch
 
-        return Watch(direct(collection), filter, since)
+        watch = Watch(direct(collection), filter, since)
+        self.report_watch(watch)
+        return watch
+
+    def report_watch(self, watch: Watch) -> None:
+        """Report a new change stream to the cluster node that this is a part of, if any."""
+        if isinstance(self.whole, EmbeddedBackend):
+            self.whole.on_part_watched(watch)
+
+    def on_part_watched(self, watch: Watch) -> None:
+        """Called on `whole` for each new change stream of one of its parts."""
 
     def change_reader(
         self,

@@ -37,6 +37,7 @@ class ServedWatch(Watch):
             sequence, position = since
             since = sequence if position is None else ChangeEvent("update", "", None, 0, *since)
         super().__init__(collection, filter, since)
+        collection._backend.report_watch(self)
         self.collection = collection
         self.position: Position | None = None  # of the last change sent to the client
 

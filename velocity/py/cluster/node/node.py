@@ -28,6 +28,7 @@ from velocity.py.cluster.node.clock import ClusterClock
 from velocity.py.cluster.node.driver import Driver
 from velocity.py.cluster.node.identity import Identity
 from velocity.py.cluster.node.leaderless import Leaderless
+from velocity.py.cluster.node.listeners import Listeners
 from velocity.py.cluster.node.log_store import EngineLogStore
 from velocity.py.cluster.node.peers import Peers
 from velocity.py.cluster.node.proposals import EXPIRE, RETRY_INTERVAL, ProposalQueue
@@ -88,6 +89,7 @@ class Node(Driver):
         self._upkeep_due = threading.Event()
         self.writes = ProposalQueue(self._driver_wakeup.end, self._error_for, self._recall)
         self.reads = ReadQueue(self._helper_wakeup.end, self._error_for)
+        self.listeners = Listeners()
         self._task_calls: dict[Any, list[PendingRequest]] = {}  # by queue and event loop
         self.failure: str | None = None  # the reason, if the stop was not requested
         self.on_failure: Callable[[], object] = no_op  # called after such a stop
@@ -147,6 +149,7 @@ class Node(Driver):
             max_voters=shared["replication_factor"],
             stamp=lambda data, remaining: with_time(data, commit_time(self.now()), remaining),
         )
+        self._consensus.has_listeners = self.listeners.exist
         self._leaderless = Leaderless(self._consensus, self.peers.may_be_running)
         self.checksums = self._consensus.checksums
         self._consensus.membership.node_info[self.name] = self.peers.info
@@ -187,6 +190,16 @@ class Node(Driver):
             self.failure = f"node {self.name!r} has stopped: {error}"
             logger.error("%s", self.failure)
             self._stop(self.failure)
+
+    def share_commit_index(self) -> None:
+        """Before a shutdown, send or fetch the commit index, which no heartbeat may bring later."""
+        consensus = self._consensus
+        if consensus.is_leader:
+            self._enqueue(consensus.fanout.send_soon)
+            self._drive(wait=True)
+        elif consensus.commit_index < consensus.log.last_index:
+            with contextlib.suppress(VelocityError):
+                self._wait_for_barrier(None, 2 * consensus.timing.heartbeat)
 
     def close(self) -> None:
         """Stop the node without leaving the cluster. Idempotent."""

@@ -50,4 +50,5 @@ CURRENT_QUEUE_RULES = Capability(4)  # earlier entries are applied with the rule
 PORTABLE_SIZES = Capability(4)  # size limits count field names in full (write/size_limit.h)
 STREAMED_SNAPSHOTS = Capability(4)  # a follower may also discard its replica for one
 BOUNDED_STEPS = Capability(4)  # of index builds, schema changes and expiry (state/steps.py)
+LISTENER_REPORTS = Capability(4)  # a follower reports whether it waits for the commit index
 LONG_LINKS = Capability(4)  # fragments count as heartbeats, so more of them may be in flight

@@ -66,6 +66,7 @@ class Consensus(SyncObjAdapter):
     ) -> None:
         super().__init__(name, log, clock, rng, timing)
         self.machine, self.send, self.stamp = machine, send, stamp
+        self.has_listeners: Callable[[], bool] = bool  # as Listeners.exist; the node sets it
         self.sequence = 0  # of the last AppendEntries or snapshot chunk sent
         self.echo = (0, 0.0)  # sequence and send time of the leader's current message
         # Messages that wait for the next log sync: (term, peer, message).
@@ -120,7 +121,9 @@ class Consensus(SyncObjAdapter):
 
     def is_idle(self) -> bool:
         """Whether there is no work before the next heartbeat."""
-        done = self.log.last_index == self.last_applied and not self.fanout.delayed_since
+        done = self.commit_index <= self.last_applied
+        if self.is_leader:
+            done = self.log.last_index == self.last_applied and not self.fanout.is_pending()
         return done and not self.compaction.target and self.election.has_live_leader()
 
     def propose(self, data: bytes, deadline: float = math.inf) -> bool:
@@ -178,7 +181,10 @@ class Consensus(SyncObjAdapter):
         if not self.is_leader:
             syncobj_time.clock = partial(float, self.clock())
         self.election.defer_campaign()
+        sequence = self.sequence
         self.advance()
+        if self.sequence != sequence:  # heartbeats were due
+            self.fanout.on_sent_to_all()
         syncobj_time.clock = self.clock
         self.election.forced = False
         if self.compaction.target:
@@ -295,7 +301,10 @@ class Consensus(SyncObjAdapter):
         return message
 
     def _add_follower_state(self, response: Message) -> None:
-        """Report to the leader that this node takes no entries now, or needs to be rebuilt."""
+        """Report to the leader that this node takes no entries now, needs to be rebuilt, or has
+        listeners."""
+        if self.has_listeners():
+            response["listening"] = True
         forked, installing = self.divergence.forked, self.snapshots.installing
         if forked or installing or self.applier.is_full():
             response["busy"] = True
@@ -394,6 +403,8 @@ class Consensus(SyncObjAdapter):
             m["success"], m["busy"] = False, True
         elif self.lacks:
             self.lacks.pop(peer, None)
+        if m.get("listening"):
+            self.fanout.on_listening()
         if m.get("forked"):
             self.forget_progress(peer)
         if m.get("busy"):

@@ -36,6 +36,7 @@ class _Extensions(TypedDict, total=False):
     streamed: bool
     cluster: int  # with `at`, the position of a snapshot
     replica: Report
+    listening: bool
     leads: int  # the term in which the sender of a fragment is the leader
     round_trip: float  # seconds, as the leader has measured it
 

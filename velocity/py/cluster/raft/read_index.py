@@ -257,7 +257,7 @@ class AckWait:
         """
         if self.c.is_leader:
             self.pending[peer, m["number"]] = self.c.clock(), m["index"], m["count"]
-            self.c.fanout.on_awaited(m["index"])
+            self.c.fanout.on_acks_awaited(m["index"])
 
     def serve(self) -> None:
         """Grant the requests that have enough acknowledgements.

@@ -12,7 +12,7 @@ class Timing:
     """Timeouts and intervals, in seconds."""
 
     heartbeat = 0.05
-    commit_delay = 0.01  # how long a new commit index may stay unannounced if no peer awaits it
+    commit_delay = 0.01  # how long a follower's listeners may wait for a new commit index
     batch_delay = 0.03  # how long a follower that the majority does not need may get no entries
     election_timeout = 0.6  # the minimum; also how long votes are refused after a heartbeat
     election_timeout_max = 1.2
