@@ -35,13 +35,17 @@ class Driver(ABC):
         self._work_pending = False  # work has arrived since the current step began
         self._last_step = self._last_tick = 0.0
         self._tick_due = False  # something has happened that a step does not handle
-        self._idle = False  # only heartbeats are due
+        self._idle = False  # only heartbeats and messages cause work
         self._stopped: str | None = None  # the reason
         self._threads: list[threading.Thread] = []
 
     @abstractmethod
     def _has_calls(self) -> bool:
         """Whether a local call is waiting."""
+
+    @abstractmethod
+    def _has_timed_calls(self) -> bool:
+        """Whether a local call may be waiting for something other than a message."""
 
     @abstractmethod
     def _advance(self, step: Callable[[], None]) -> None:
@@ -83,11 +87,19 @@ class Driver(ABC):
 
     def _run_driver(self) -> None:
         while self._stopped is None:
-            idle, left = self._idle, self._last_step + STEP_INTERVAL - steady_clock()
-            if idle:
-                left = self._consensus.timing.heartbeat
-            if left < 0 or self._driver_wakeup.wait(left) or idle:
+            left = self._last_step + STEP_INTERVAL - steady_clock()
+            if self._idle:
+                self._run_idle()
+            elif left < 0 or self._driver_wakeup.wait(left):
                 self._drive(wait=True, full_tick=False)
+
+    def _run_idle(self) -> None:
+        """Wait for work or for the next heartbeat, which entries postpone, and then drive."""
+        consensus = self._consensus
+        if self._driver_wakeup.wait(consensus.until_heartbeat() or consensus.timing.heartbeat):
+            self._drive(wait=True, full_tick=False)
+        elif not consensus.until_heartbeat():
+            self._drive(wait=True, full_tick=consensus.is_leader)
 
     def _run_applier(self) -> None:
         applier = self._consensus.applier
@@ -124,7 +136,7 @@ class Driver(ABC):
                     if not self._work_pending:
                         break
                 if was_idle or last_tick != self._last_tick:
-                    self._idle = not self._has_calls() and self._consensus.is_idle()
+                    self._idle = not self._has_timed_calls() and self._consensus.is_idle()
             finally:
                 self._drive_lock.release()
             if self._work_pending or (was_idle and not self._idle):

@@ -580,6 +580,9 @@ class Node(Driver):
     def _has_calls(self) -> bool:
         return self.writes.busy or self.reads.busy
 
+    def _has_timed_calls(self) -> bool:
+        return self.writes.has_unsent or self.reads.busy
+
     def _advance(self, step: Callable[[], None]) -> None:
         if self.left:
             return

@@ -97,6 +97,10 @@ class ProposalQueue:
     def busy(self) -> bool:
         return bool(self.waiting or self._in_flight or self._pauses.held)
 
+    @property
+    def has_unsent(self) -> bool:
+        return bool(self.waiting or self._pauses.held)
+
     def is_due(self) -> bool:
         """Whether the waiting calls should be proposed now."""
         count, in_flight = len(self.waiting), len(self._in_flight)

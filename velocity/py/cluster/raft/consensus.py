@@ -120,11 +120,10 @@ class Consensus(SyncObjAdapter):
         return not (self.membership.is_transferring() or self.applier.is_full())
 
     def is_idle(self) -> bool:
-        """Whether there is no work before the next heartbeat."""
-        done = self.commit_index <= self.last_applied
-        if self.is_leader:
-            done = self.log.last_index == self.last_applied and not self.fanout.is_pending()
-        return done and not self.compaction.target and self.election.has_live_leader()
+        """Whether there is no work before the next heartbeat or message."""
+        if self.commit_index > self.last_applied or (self.is_leader and self.fanout.is_pending()):
+            return False
+        return not self.compaction.target and self.election.has_live_leader()
 
     def propose(self, data: bytes, deadline: float = math.inf) -> bool:
         """Append `data` to the log, or forward it to the leader until `deadline`.

@@ -185,6 +185,12 @@ class SyncObjAdapter(syncobj.SyncObj):  # type: ignore[misc]
         """Campaign, commit, apply and send heartbeats, as far as these are due."""
         self._onTick(0.0)
 
+    def until_heartbeat(self) -> float:
+        """Return the seconds until a leader's heartbeats are due, or else 0. Thread-safe."""
+        if not self.is_leader:
+            return 0.0
+        return max(float(self._SyncObj__newAppendEntriesTime) - self.clock(), 0.0)
+
     def deliver(self, peer: str, message: Message) -> None:
         self._transport._onMessageReceived(_peer(peer), message)
 
