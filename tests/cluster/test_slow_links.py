@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
@@ -83,3 +84,34 @@ def test_a_snapshot_is_sent_once(nodes, connect):
     db.cluster.resync(follower)
     assert connect(follower)["files"]["large"] == LARGE
     assert SIZE < nodes.links.relayed < 1.5 * SIZE
+
+
+def test_the_leader_remains_when_a_long_link_becomes_slow(nodes, connect):
+    nodes.links.delay = 0.05
+    db = connect(nodes.leader())
+    db["files"].put("large", LARGE)
+    term, nodes.links.rate = db.cluster.position().term, RATE / 2
+    assert db["files"].put("large", LARGE) == 2
+    assert db.cluster.position().term == term
+
+
+def test_large_writes_and_a_snapshot_take_few_round_trips(tmp_path):
+    round_trip = 0.5  # so long that CPU time does not matter
+
+    def round_trips(call, *args):
+        start = time.monotonic()
+        call(*args)
+        return (time.monotonic() - start) / round_trip
+
+    with Nodes(tmp_path) as nodes:
+        for name in ("n1", "n2"):
+            nodes.start(name, None if name == "n1" else "n1", flags=["--election-timeout", "2"])
+        leader, follower = (velocity.connect(each, timeout=DEADLINE) for each in nodes.running())
+        with leader, follower:
+            files = leader.create_collection("files", consistency="strong")
+            eventually(lambda: all(each.role != "learner" for each in leader.cluster.members()))
+            forwarded, nodes.links.delay = follower["files"], round_trip / 2
+            forwarded.put("small", {})
+            assert round_trips(files.put, "a", LARGE) < 3
+            assert round_trips(forwarded.put, "b", LARGE) < 5
+            assert round_trips(leader.cluster.resync, "n2") < 16  # three chunks

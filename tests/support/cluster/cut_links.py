@@ -1,4 +1,4 @@
-"""Links between nodes that can be slow, or cut in each direction separately.
+"""Links between nodes that can be slow, long, or cut in each direction separately.
 
 Each node runs in its own directory and addresses the others by relative paths. It therefore
 connects to a proxy socket, which forwards the data to the other node or holds it back.
@@ -24,6 +24,7 @@ class Links:
         self.directory = directory
         self._open = {}  # by (sender, receiver): an event that is set while data passes
         self.rate = None  # bytes per second of each connection
+        self.delay = 0.0  # seconds in each direction
         self.relayed = 0  # bytes
         self._listeners = []
         self._loop = asyncio.new_event_loop()
@@ -85,14 +86,32 @@ class Links:
         self._loop.add_reader(listener, accept)
 
     async def _pass_on(self, here, path, passes):
-        async def pump(source, sink):
+        async def read(source, line):
             with contextlib.suppress(OSError):
                 while data := await self._loop.sock_recv(source, BUFFER_SIZE):
                     await passes.wait()
                     if self.rate:
                         await asyncio.sleep(len(data) / self.rate)
                     self.relayed += len(data)
+                    line.put_nowait((self._loop.time() + self.delay, data))
+                    if not self.delay:
+                        await line.join()  # a receiver that stalls holds back the sender
+            line.put_nowait(None)
+
+        async def write(line, sink):
+            with contextlib.suppress(OSError):
+                while item := await line.get():
+                    due, data = item
+                    await asyncio.sleep(due - self._loop.time())
                     await self._loop.sock_sendall(sink, data)
+                    line.task_done()
+
+        async def pump(source, sink):
+            line = asyncio.Queue()
+            reading = self._loop.create_task(read(source, line))
+            await write(line, sink)
+            reading.cancel()
+            await asyncio.wait([reading])  # before its socket is closed
             shut_down(sink.shutdown)  # ends the other direction, too
 
         with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX) as there:

@@ -15,6 +15,7 @@ from velocity.py.cluster.raft.timing import Timing
 
 DELAY_RATIO = 0.2  # of the election timeout; how long fragments may delay another message
 LONG_ROUND_TRIP = 0.01  # seconds; the bandwidth of such a link is measured before it is needed
+JITTER_RATIO = 1.25  # a round trip that grows by less is still that of the same route
 RESOLUTION = 0.001  # seconds; a shorter busy time cannot be measured
 SAMPLE_HEARTBEATS = 4  # the round trip is the shortest one within this many heartbeat intervals
 RESAMPLE_TIMEOUTS = 4  # it is sampled at least once in this many election timeouts
@@ -40,12 +41,12 @@ class LinkEstimate:
         self._timing = timing
         self.round_trip = 0.0  # until it is known, all delay counts as busy time
         self.sampled_at = -math.inf  # when the round trip was last sampled, or a sample requested
-        self.loaded_at = -math.inf  # when a fragment last arrived, at either end
+        self.loaded_at = -math.inf  # when data last arrived, at either end
         self._samples: deque[_Sample] = deque()  # the recent ones that no later one is below
         self._deliveries: deque[_Delivery] = deque()  # the recent ones
         self._delivered, self._busy = 0, 0.0  # their sums
         self._bandwidth = 0.0  # bytes per second
-        self._measured_with = 0.0  # the round trip when that was measured
+        self._measured_with = 0.0  # the shortest round trip since that was measured
 
     def add_round_trip(self, now: float, seconds: float) -> None:
         """Record the round trip of a message that has waited behind no fragment."""
@@ -55,7 +56,11 @@ class LinkEstimate:
         samples.append(_Sample(now, max(seconds, 0.0)))
         while samples[0].at < oldest:
             samples.popleft()
-        self.round_trip, self.sampled_at = samples[0].round_trip, now
+        self.set_round_trip(samples[0].round_trip)
+        self.sampled_at = now
+
+    def set_round_trip(self, seconds: float) -> None:
+        self.round_trip, self._measured_with = seconds, min(self._measured_with, seconds)
 
     def add_delivery(self, now: float, sent_at: float, size: int) -> None:
         """Record that a fragment has been acknowledged."""
@@ -74,7 +79,7 @@ class LinkEstimate:
 
     def lacks_bandwidth(self) -> bool:
         """Whether the link is long, and has not been measured at about this length."""
-        return self.round_trip > max(LONG_ROUND_TRIP, 2 * self._measured_with)
+        return self.round_trip > LONG_ROUND_TRIP + JITTER_RATIO * self._measured_with
 
     def window(self, now: float) -> int:
         """Return the bytes that may be in flight.
@@ -83,18 +88,26 @@ class LinkEstimate:
         it counts only in proportion to the round trip that it saves.
         """
         self._forget_deliveries(now)
-        round_trip = min(self.round_trip, self._measured_with)
+        round_trip = self._measured_with
         capacity = int(self._bandwidth * (round_trip + min(round_trip, self._queueing_max)))
         if not self._deliveries:
-            capacity = min(capacity, FIRST_WINDOW_MAX)
-        return min(self._timing.fragment_size + max(self._delivered, capacity), WINDOW_MAX)
+            capacity = min(capacity, FIRST_WINDOW_MAX) if round_trip > LONG_ROUND_TRIP else 0
+        delivered = self._delivered
+        if self.round_trip:  # acknowledgements that were held up arrive faster than the data did
+            delivered = min(delivered, int(self._bandwidth * self._recent))
+        return min(self._timing.fragment_size + max(delivered, capacity), WINDOW_MAX)
 
     @property
     def _queueing_max(self) -> float:
         return self._timing.election_timeout * DELAY_RATIO
 
+    @property
+    def _recent(self) -> float:
+        """The seconds for which a delivery counts."""
+        return self.round_trip + self._queueing_max
+
     def _forget_deliveries(self, now: float) -> None:
-        oldest = now - self.round_trip - self._queueing_max
+        oldest = now - self._recent
         while self._deliveries and self._deliveries[0].at < oldest:
             delivery = self._deliveries.popleft()
             self._delivered -= delivery.size

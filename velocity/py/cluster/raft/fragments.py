@@ -82,33 +82,34 @@ class Fragments:
     # --- measuring the links ---
 
     def on_response(self, peer: str, sent_at: float, arrived_at: float) -> None:
-        """On the leader, take the round trip from a follower's response."""
-        if sent_at > self._estimates[peer].loaded_at:
-            self._add_round_trip(peer, arrived_at - sent_at)
-
-    def _add_round_trip(self, peer: str, seconds: float) -> None:
-        if not self._supports(capabilities.LONG_LINKS):
-            return
+        """Take the round trip from a response, unless fragments may have delayed it."""
         estimate = self._estimates[peer]
-        estimate.add_round_trip(self.c.clock(), seconds)
-        if estimate.lacks_bandwidth() and peer not in self.links:
+        if sent_at >= estimate.loaded_at and self._measures_round_trips():
+            estimate.add_round_trip(self.c.clock(), arrived_at - sent_at)
+            self._probe(peer)
+
+    def _probe(self, peer: str) -> None:
+        """Measure the bandwidth of a long link, so that its first large message need not wait."""
+        if self._estimates[peer].lacks_bandwidth() and not self.links[peer].transfers():
             padding = bytes(self.c.timing.fragment_size - PROBE_HEAD)
             self._begin(peer, {"type": Kind.KEEPALIVE, "data": padding})
 
+    def _measures_round_trips(self) -> bool:
+        return self.c.is_leader and self._supports(capabilities.LONG_LINKS)
+
     def _leader_fields(self, peer: str) -> Message:
         """Return what a leader adds to its fragments and acknowledgements."""
-        if not (self.c.is_leader and self._supports(capabilities.LONG_LINKS)):
+        if not self._measures_round_trips():
             return {}
         return {"leads": self.c.term, "round_trip": self._estimates[peer].round_trip}
 
-    def _on_contact(self, peer: str, m: Message) -> None:
-        """Handle what fragments and acknowledgements have in common."""
+    def _on_leader_fields(self, peer: str, m: Message) -> None:
         c = self.c
-        self._estimates[peer].loaded_at = c.clock()
         if m.get("leads") == c.term and peer == c.leader:
             c.election.on_leader_contact(m)
             c.follow(peer, c.term)
-            self._add_round_trip(peer, m.get("round_trip", 0.0))
+            self._estimates[peer].set_round_trip(m.get("round_trip", 0.0))
+            self._probe(peer)
 
     # --- on the sender ---
 
@@ -162,17 +163,18 @@ class Fragments:
 
     def on_ack(self, peer: str, m: Message) -> None:
         self._leader_end = max(self._leader_end, (m["at"][1], m["at"][0]))
-        self._on_contact(peer, m)
+        link, now = self.links.get(peer), self.c.clock()
+        if link and link.sample and link.sample.sequence == m["sequence"]:
+            self.on_response(peer, link.sample.sent_at, now)
+        self._on_leader_fields(peer, m)
         if m["at"][1] == self.c.term:
             self.c.record_contact(peer)
-        link, now = self.links.get(peer), self.c.clock()
         if link is None:
             return
-        if link.sample and link.sample.sequence == m["sequence"]:
-            self._add_round_trip(peer, now - link.sample.sent_at)
         while link.in_flight and link.in_flight[0].sequence <= m["sequence"]:
             fragment = link.in_flight.popleft()
             link.in_flight_size -= fragment.size
+            self._estimates[peer].loaded_at = now
             if not m["reset"]:
                 self._estimates[peer].add_delivery(now, fragment.sent_at, fragment.size)
         is_current = link.queue and link.queue[0].number == m["number"]
@@ -189,7 +191,7 @@ class Fragments:
             if transfer.term != c.term:
                 link.queue.popleft()
                 continue
-            if estimate.lacks_round_trip(c.clock()) and self._supports(capabilities.LONG_LINKS):
+            if estimate.lacks_round_trip(c.clock()) and self._measures_round_trips():
                 if link.in_flight:
                     return  # the sample must not wait behind them
                 link.sample = self._send_fragment(peer, link, transfer, 0)
@@ -242,8 +244,9 @@ class Fragments:
 
     def on_fragment(self, peer: str, m: Message) -> None:
         c, index = self.c, 0
-        self._on_contact(peer, m)
+        self._on_leader_fields(peer, m)
         if m["data"]:  # unlike empty ones, these stop if the peer receives nothing
+            self._estimates[peer].loaded_at = c.clock()
             c.record_contact(peer)
         if peer not in self._incoming or self._incoming[peer][0] != m["number"]:
             self._incoming[peer] = m["number"], bytearray()
