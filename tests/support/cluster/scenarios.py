@@ -17,6 +17,8 @@ class Stuck(Exception):
 
 
 class Prompt(World.timing):
+    """Followers learn of a commit at once."""
+
     commit_delay = 0
 
 
@@ -44,6 +46,8 @@ class Stage(World):
             for name, site in list(self.sites.items()):
                 if site.node and name not in self.still:
                     site.node.membership.last_check = site.clock()  # no automatic changes
+                    if self.timing is Prompt:
+                        site.node.fanout.on_listening()
                     site.do(site.node.tick)
                     site.apply(100)
             for packet in self.in_flight[:]:
