@@ -16,7 +16,7 @@ from velocity.py.api.dry_run import validate_ops
 from velocity.py.api.indexes import index_definition
 from velocity.py.api.methods import METHODS
 from velocity.py.api.queue import events
-from velocity.py.api.queue.documents import DUE_INDEX, KEY_INDEX, ORDER, SLOT_INDEX
+from velocity.py.api.queue.documents import DUE_INDEX, KEY_INDEX, ORDER, SETTINGS, SLOT_INDEX
 from velocity.py.api.queue.late_claims import confirmed
 from velocity.py.api.queue.records import NOTHING_TAKEN, Claimed, ClaimRequest, Taken
 from velocity.py.api.queue.ruled import RuledJobStore
@@ -86,7 +86,7 @@ class ReplicatedJobStore(RuledJobStore):
         self._node, self._proposer = jobs._node, jobs._backend.writer.proposer
         self._encode = {verb: self._proposer.encoder(each, jobs) for verb, each in VERBS.items()}
         self._legacy = LegacyJobStore(jobs)
-        self._has_due_index = False
+        self._indexed_for: int | None = None  # the stamp of the settings whose indexes exist
         self._next_writes: dict[int, Callable[[], None]] = {}  # by thread
 
     def time(self) -> int:
@@ -147,9 +147,7 @@ class ReplicatedJobStore(RuledJobStore):
             self._catch_up()  # only this result must be current, because it is not in the log
             if not self._read(lambda local: _has_work(local, topics)):
                 return NOTHING_TAKEN
-        if not self._has_due_index:
-            self._require_index(DUE_INDEX)
-            self._has_due_index = True
+        self._require_claim_indexes()
         return Taken.from_wire(self._propose(message), request)
 
     def claim(self, request: ClaimRequest) -> Sequence[Claimed]:
@@ -191,8 +189,10 @@ class ReplicatedJobStore(RuledJobStore):
         match verb, args:
             case "take", _:
                 request = ClaimRequest(*args)
-                fits = self._has_due_index and self._fits(request.limit * CLAIM_GROWTH)
-                return fits and _has_work(self.jobs._in_replica(), request.topics)
+                local = self.jobs._in_replica()
+                has_indexes = self._indexed_for == _settings_stamp(local)
+                fits = has_indexes and self._fits(request.limit * CLAIM_GROWTH)
+                return fits and _has_work(local, request.topics)
             case ("renew", _) | ("apply", [events.RENEW, *_]):
                 return True
             case "apply", [_, jobs, _, _]:
@@ -239,6 +239,15 @@ class ReplicatedJobStore(RuledJobStore):
                 with headroom():
                     admit(self._node, size)
 
+    def _require_claim_indexes(self) -> None:
+        """A node or client of 0.3.0 stores a `key_limit` without its index."""
+        stamp = self._read(_settings_stamp)
+        if stamp != self._indexed_for:
+            self._require_index(DUE_INDEX)
+            if self._read(lacks_slot_index):
+                self._require_index(SLOT_INDEX)
+            self._indexed_for = stamp
+
     def _require_index(self, index: dict[str, Any]) -> None:
         """It is not subject to max_memory, because the queue must be drained."""
         if all(each.name != index["name"] for each in self._read(lambda local: local.indexes)):
@@ -262,6 +271,11 @@ def _capability_for(verb: str | None, args: Sequence[Any]) -> Capability:
         if events.needs_current_rules(event, duration, backoff):
             return CURRENT_QUEUE_RULES
     return QUEUE_OPERATIONS
+
+
+def _settings_stamp(local: EmbeddedCollection) -> int:
+    settings = local.get(SETTINGS)
+    return 0 if settings is None else settings._stamp
 
 
 def _has_work(local: EmbeddedCollection, topics: Sequence[str]) -> bool:
