@@ -183,14 +183,15 @@ replacing: build $(VENV)/.test build/porcupine
 procedures: build $(VENV)/.test
 	$(PYTEST) tests/cluster tests/procedures -m slow $(ARGS)
 
-# Upgrades clusters of 0.1.0 and 0.2.0 under load, and shares queues with 0.2.0. Requires the git
-# history.
+# Upgrades clusters of each earlier release under load, and shares queues with 0.2.0. Requires the
+# git history.
 COMMIT_0.1.0 := da95c57
 COMMIT_0.2.0 := e8932e9
 COMMIT_0.3.0 := 5e9a881e
-upgrade: build $(VENV)/.test $(VENV)/.mongodb build/release-0.1.0/.built build/release-0.2.0/.built
+upgrade: build $(VENV)/.test $(VENV)/.mongodb $(patsubst %,build/release-%/.built,0.1.0 0.2.0 0.3.0)
 	VELOCITY_OLD_PYTHON=$(CURDIR)/build/release-0.1.0/.venv/bin/python \
 	VELOCITY_0_2_PYTHON=$(CURDIR)/build/release-0.2.0/.venv/bin/python \
+	VELOCITY_0_3_PYTHON=$(CURDIR)/build/release-0.3.0/.venv/bin/python \
 		$(PYTEST) tests/procedures/test_rolling_upgrade.py tests/procedures/test_old_queue_clients.py \
 		tests/procedures/test_old_native_types.py tests/procedures/test_old_placement.py \
 		tests/procedures/test_old_workflows.py $(ARGS)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import itertools
 import os
 import re
 import subprocess
@@ -25,11 +26,14 @@ from velocity.py.cluster.raft.members import CONFIGURATION, Members, unpack_memb
 OLD_PYTHON = os.environ.get("VELOCITY_OLD_PYTHON")
 OLD = OLD_PYTHON, "-m", "velocity"
 PYTHON_0_2 = os.environ.get("VELOCITY_0_2_PYTHON")
+PYTHON_0_3 = os.environ.get("VELOCITY_0_3_PYTHON")
 ALARM = re.compile("has diverged|differs from")
 
 pytestmark = [
     pytest.mark.slow,
-    pytest.mark.skipif(not (OLD_PYTHON and PYTHON_0_2), reason="run it with `make upgrade`"),
+    pytest.mark.skipif(
+        not (OLD_PYTHON and PYTHON_0_2 and PYTHON_0_3), reason="run it with `make upgrade`"
+    ),
 ]
 
 
@@ -152,6 +156,69 @@ def test_workers_keep_their_jobs_and_locks_during_an_upgrade_from_0_2(tmp_path, 
 
             use_queue_rules(queue, receipt)
             traffic.start(sys.executable, upgraded=True)
+            traffic.wait_for_progress()
+            traffic.finish()
+        for name in nodes.addresses:
+            assert not ALARM.search(nodes.log(name))
+
+
+def write_eventually(nodes, step):
+    """Write on each node, and wait until every node has all writes so far."""
+    for name in nodes.addresses:
+        with nodes.connect(name) as db:
+            retried(lambda db=db, name=name: db["notes"].put(f"{step}/{name}", {}))
+    for name in nodes.addresses:
+        with nodes.connect(name) as db:
+            eventually(lambda db=db: len(db["notes"]) == 3 * (step + 1))
+
+
+def test_an_upgrade_from_0_3_is_rolled_back_halfway_and_then_completed(tmp_path):
+    steps = itertools.count()
+
+    def move(names, python, with_snapshot):
+        """Restart these nodes, the leader last. The first may need a snapshot to catch up."""
+        left = set(names)
+        while left:
+            leader = nodes.leader()
+            name = min(left, key=lambda each: (each == leader, each))
+            assert {protocol_version(nodes, each) for each in nodes.addresses} == {3}
+            restart(nodes, traffic, name, python, with_snapshot and len(left) == len(names))
+            left.remove(name)
+            traffic.wait_for_progress()
+            write_eventually(nodes, next(steps))
+            for holder in traffic.clients:
+                assert not retried(partial(db.lock(holder).acquire, wait=0))
+        nodes.wait_until_replicas_agree()
+
+    with Deployment(tmp_path) as nodes:
+        nodes.start(program=(PYTHON_0_3, "-m", "velocity"))
+        with (
+            Traffic(nodes, seed=2, rate=3, lease=20, upgraded=True, holds=True) as traffic,
+            nodes.connect() as db,
+        ):
+            db.create_collection("ballast", consistency="strong")
+            db.create_collection("notes", consistency="eventual")
+            limited = db.queue("limited", lease=HOUR)
+            limited.configure(key_limit=2)
+            limited.put("later", key="k", delay=HOUR)
+            limited.put_many(["first", "second", "third"], key="k")
+            traffic.start(PYTHON_0_3)
+            traffic.start(sys.executable)
+            traffic.wait_for_progress()
+
+            half = nodes.followers()
+            move(half, sys.executable, with_snapshot=True)
+            # Its restart leaves an upgraded leader.
+            move(nodes.addresses.keys() - half, PYTHON_0_3, with_snapshot=False)
+            move(half, PYTHON_0_3, with_snapshot=True)
+            move(nodes.addresses, sys.executable, with_snapshot=False)
+            eventually(lambda: {protocol_version(nodes, each) for each in nodes.addresses} == {4})
+
+            # The delayed job no longer takes a slot of its key, although this handle is older.
+            claimed = retried(partial(limited.claim_many, 9, wait=DEADLINE))
+            claimed += retried(partial(limited.claim_many, 9))
+            assert [job.body for job in claimed] == ["first", "second"]
+            traffic.start(sys.executable)
             traffic.wait_for_progress()
             traffic.finish()
         for name in nodes.addresses:
