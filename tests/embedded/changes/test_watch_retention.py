@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from contextlib import ExitStack
+
 import pytest
 
 import velocity
 from support.idle import shifted_clock
-from support.waiting import eventually
+from support.waiting import DEADLINE, eventually
 from support.watching import drain
 
 KIB, DAY = 1024, 86_400
@@ -78,3 +80,20 @@ def test_restarts_keep_the_history(tmp_path):
             overwrite(db, 1)
     with velocity.open(tmp_path) as db:
         assert len(drain(db["sessions"].watch(since=0))) == 150
+
+
+@pytest.mark.parametrize("mode", ["memory-only", "persistent", "synced", "read-only"])
+def test_an_idle_stream_needs_no_history(tmp_path, mode):
+    path = None if mode == "memory-only" else tmp_path
+    with ExitStack() as stack:
+        db = watching = stack.enter_context(velocity.open(path, sync_writes=mode == "synced"))
+        users = db.create_collection("users")
+        if mode == "read-only":
+            watching = stack.enter_context(velocity.open(path, read_only=True))
+        stream = stack.enter_context(watching["users"].watch())
+        for id in ("ada", "bob"):
+            positions = overwrite(db, 17, KIB * KIB)
+            db.compact()
+            assert not can_resume(db, positions[0])
+            users.put(id, {})
+            assert stream.next(DEADLINE).id == id

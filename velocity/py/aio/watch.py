@@ -215,9 +215,16 @@ def _wait_for_changes(requests: SimpleQueue[_WaitRequest | None]) -> None:
     while request := requests.get():
         watch, sequence, future = request
         with contextlib.suppress(VelocityError):  # the next read raises it
-            while not watch._reader.wait(sequence, WAIT):
-                check_main_thread()
+            _wait_until_readable(watch, sequence)
         _complete(future)
+
+
+def _wait_until_readable(watch: Watch, sequence: int | None) -> None:
+    """Passes the writes to other collections without waking the event loop."""
+    while sequence is not None:
+        check_main_thread()
+        if watch._reader.wait(sequence, WAIT):
+            sequence = watch._poll()
 
 
 def _complete(future: asyncio.Future[None]) -> None:

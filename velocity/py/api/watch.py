@@ -57,6 +57,7 @@ class Watch(Iterator[ChangeEvent]):
     """
 
     _ends_with_main_thread = True  # if that thread fails; otherwise the process would hang
+    _slice = SLICE
 
     __repr__ = lazy_repr("Watch", AWAIT_CHANGES)
 
@@ -144,10 +145,10 @@ class Watch(Iterator[ChangeEvent]):
         if sequence is not None:
             if self._ends_with_main_thread:
                 check_main_thread()
-            left = SLICE if deadline is None else deadline - time.monotonic()
+            left = self._slice if deadline is None else deadline - time.monotonic()
             if left <= 0:
                 return self._catch_up()
-            self._wait_after(sequence, min(left, SLICE))
+            self._wait_after(sequence, min(left, self._slice))
         return True
 
     def _catch_up(self) -> bool:

@@ -80,7 +80,7 @@ class RemoteReader:
 
     def _fetch(self, seconds: float) -> bool:
         try:
-            if not self._lock.acquire(blocking=seconds > 0):
+            if not self._lock.acquire(timeout=seconds):
                 return False  # another thread is fetching, and its events are shared
             if self._stopped or length_hint(self._ready):
                 return not self._stopped
@@ -122,6 +122,8 @@ class RemoteReader:
 
 class RemoteWatch(Watch):
     """A watch whose changes come from a server."""
+
+    _slice = 1.0  # seconds; each costs the server two requests
 
     def __init__(
         self,
