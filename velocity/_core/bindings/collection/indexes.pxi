@@ -321,11 +321,13 @@ cdef class _IndexDefinition:
         if self.filter is not None:
             entry = (collection._number, self.filter, self.condition)
             collection._engine.index_filters[<size_t>self.d.where] = entry
+            addresses = collection._engine.filter_addresses.setdefault(collection.c.id, set())
+            addresses.add(<size_t>self.d.where)
         return 0
 
     cdef int release_filter(self, CollectionBase collection) except -1:
         if self.filter is not None:
-            collection._engine.index_filters.pop(<size_t>self.d.where, None)
+            collection._engine._forget_filter(collection.c.id, <size_t>self.d.where)
         return 0
 
 
@@ -477,5 +479,5 @@ def drop_index(CollectionBase collection not None, name):
         status = index_drop(collection.e, collection.c, bytes, &filter)
     if status < 0:
         raise_unusable(collection.e)
-    collection._engine.index_filters.pop(<size_t>filter, None)
+    collection._engine._forget_filter(collection.c.id, <size_t>filter)
     return status == VEL_OK

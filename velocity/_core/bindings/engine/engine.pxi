@@ -68,6 +68,7 @@ cdef class Engine:
     # The filters of partial indexes, by address: (collection number, filter, filter text). An index
     # in the core cannot own a Python object. Each Index also keeps its filter alive.
     cdef dict index_filters
+    cdef dict filter_addresses  # by collection id: a set with its keys of `index_filters`
 
     def __cinit__(self, data_dir=None, *, Engine of=None, bint read_only=False, bint create=True,
                   bint bounded=False, cache_size=0, max_memory=0, bint sync_writes=False,
@@ -109,7 +110,7 @@ cdef class Engine:
                 status = engine_open(&options, &e, &error)
         self.e = e if follower == NULL else follow_engine(follower)
         self.follower = follower
-        self.index_filters = {}
+        self.index_filters, self.filter_addresses = {}, {}
         log_reports()
         if status == VEL_E_MEMORY_LIMIT:
             raise MemoryLimitError(f"{data_dir or 'memory'}: the database does not fit in "
@@ -126,6 +127,7 @@ cdef class Engine:
             root._check()
             root._handles += 1
         self._root, self.e, self.index_filters = root, root.e, root.index_filters
+        self.filter_addresses = root.filter_addresses
         self._limits = READ_ONLY if read_only else 0
         if root._local_owner is not None:
             self._limits |= LOCAL_OWNER
@@ -316,9 +318,12 @@ cdef class Engine:
 
     cdef int _forget_filters(self, uint32_t id) except -1:
         """Release the filters of a dropped collection's indexes."""
-        for address, (number, *_) in list(self.index_filters.items()):
-            if number in (id, id | NUMBER_NATIVE):
-                self.index_filters.pop(address, None)
+        for address in self.filter_addresses.pop(id, ()):
+            self.index_filters.pop(address, None)
+
+    cdef int _forget_filter(self, uint32_t id, size_t address) except -1:
+        self.filter_addresses.get(id, set()).discard(address)
+        self.index_filters.pop(address, None)
 
     def list_collections(self, bint copies=False):
         cdef vel_buffer names
