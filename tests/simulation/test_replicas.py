@@ -20,6 +20,8 @@ from support.cluster.unequal_nodes import (
 from support.waiting import DEADLINE
 from velocity import Queue, Transaction
 from velocity.py.api.methods import METHODS
+from velocity.py.cluster.node import admission, sizes
+from velocity.py.cluster.node.space import ClusterSpace
 from velocity.py.cluster.queue import ReplicatedJobStore
 from velocity.py.cluster.raft.entries import NO_DEADLINE
 from velocity.py.cluster.state import operations, replica
@@ -46,7 +48,7 @@ def test_schedules_complete_every_method_and_meet_every_rejection_and_fault():
     missing = {
         *DRAWN, "DistortedCallError", "DuplicateKeyError", "MemoryLimitError",
         "NotFoundError", "QueryError", "SchemaError", "UniqueError", "crashes", "snapshots",
-        "events", "skipped entries", "resent entries", "lost replies",
+        "events", "skipped entries", "resent entries", "lost replies", "refused writes",
     } - set(OF_A_NODE)  # fmt: skip
     if not all(map(find_spec, ("numpy", "pyarrow", "tantivy"))):
         missing -= {"column", "put_arrow", "search", "to_arrow"}
@@ -209,6 +211,22 @@ def due_jobs_are_overlooked(monkeypatch):
     )
 
 
+def disk_space_is_not_checked(monkeypatch):
+    monkeypatch.setattr(ClusterSpace, "spend", lambda *arguments: True)
+
+
+def rewritten_documents_are_not_counted(monkeypatch):
+    monkeypatch.setattr(sizes, "stored_size", lambda document: 0)
+
+
+def only_the_own_volume_counts(monkeypatch):
+    monkeypatch.setattr(ClusterSpace, "on_report", lambda *arguments: None)
+
+
+def deletes_need_room(monkeypatch):
+    monkeypatch.setattr(admission, "_tier", lambda adds: admission.Tier.GROWTH)
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("inject", "symptom"),
@@ -230,6 +248,10 @@ def due_jobs_are_overlooked(monkeypatch):
         (leases_are_too_short, "ended early|overlap"),
         (only_a_second_holder_reveals_the_short_leases, "overlap"),
         (due_jobs_are_overlooked, "did not finish"),
+        (disk_space_is_not_checked, "cannot apply"),
+        (rewritten_documents_are_not_counted, "cannot apply"),
+        (only_the_own_volume_counts, "cannot apply"),
+        (deletes_need_room, "refused a delete"),
     ],
 )
 def test_an_injected_bug_is_detected(monkeypatch, inject, symptom):

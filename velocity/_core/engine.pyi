@@ -920,6 +920,12 @@ def skip_collection_numbers(engine: Engine, number: int) -> None:
 def check_memory(engine: Engine, size: int, headroom: bool = False) -> None:
     """Raise MemoryLimitError if `size` more bytes would exceed a soft max_memory."""
 
+def set_disk_floor(engine: Engine, size: int) -> None:
+    """Refuse the local writes that would leave less than `size` bytes free on the disk."""
+
+def reclaim_space(engine: Engine, thorough: bool) -> bool:
+    """Wait until compaction has freed some disk space. Return False if it can free none."""
+
 @final
 class Marker:
     """The applied-position marker: while it is set, every batch also stores this document."""

@@ -243,7 +243,7 @@ static vel_status store_collection(vel_engine *e, const vel_collection *c, bool 
 }
 
 /* An open sizes the reserve before any index is registered, so this searches their definitions. A
- * false match only enlarges the reserve. Replicas need none, since a full disk stops Raft. */
+ * false match only enlarges the reserve. Replicas need none: their node has its own. */
 bool catalog_detect_queue(vel_engine *e, const vel_collection *c) {
     if (!e->directory || e->options.deterministic) return false;
     commit_lock_take(&e->commit_lock);

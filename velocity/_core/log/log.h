@@ -106,6 +106,9 @@ typedef struct vel_log {
     /* Held while a file grows. A thread that holds commit_lock may only try-lock it. */
     pthread_mutex_t prealloc_lock;
     reserve_use reserve_use;  /* of the next frame; commit_lock */
+    /* Free bytes that preallocation leaves to a cluster node's other engines (atomic), and those
+     * that the next frame leaves (commit_lock). See write/disk_full.h. */
+    uint64_t floor, frame_floor;
     uint64_t disk_free;       /* bytes, when they were last measured; atomic */
     /* The bytes of all frames since the open, and that count at the last call of log_trim, at the
      * last one that found few writes, and at the last two syncs. commit_lock. */

@@ -67,6 +67,11 @@ static uint64_t headroom(const vel_log *log) {
     return left < HEADROOM_MAX ? left : HEADROOM_MAX;
 }
 
+/* The disk space that allocating in advance leaves free. Requires commit_lock. */
+static uint64_t left_in_advance(const vel_log *log) {
+    return headroom(log) + atomic_get_relaxed(&log->floor);
+}
+
 /* Allocate the file's blocks up to `end`, provided that the reserve can be completed and `left`
  * bytes stay free on the disk. If `left` is 0, neither is required. */
 static vel_status segment_allocate(vel_log *log, vel_segment *s, uint64_t end, uint64_t left,
@@ -175,9 +180,10 @@ static vel_status segment_grow(vel_log *log, uint64_t size, uint64_t left, vel_e
     uint64_t target = s->allocated + (step ? step : LOG_ALLOCATION_MIN);
     if (target < needed) target = needed;
     if (target > s->map_size) target = s->map_size;
-    vel_status status = segment_allocate(log, s, target, headroom(log), error);
+    uint64_t usual = left_in_advance(log);
+    vel_status status = segment_allocate(log, s, target, usual, error);
     /* On a nearly full disk, allocate only the minimum. */
-    if (status && (target > needed || !left))
+    if (status && (target > needed || left < usual))
         status = segment_allocate(log, s, needed, left, error);
     return status ? status : segment_zero_fill(s, needed, fill_chunk(log), error);
 }
@@ -185,7 +191,7 @@ static vel_status segment_grow(vel_log *log, uint64_t size, uint64_t left, vel_e
 /* Make space for a frame. One that `borrows` may fill the disk. Requires prealloc_lock. */
 static vel_status extend(vel_log *log, uint64_t size, bool begins, bool borrows, vel_error *error) {
     vel_status status;
-    uint64_t left = borrows ? 0 : headroom(log);
+    uint64_t left = borrows ? 0 : headroom(log) + log->frame_floor;
     reserve_loan loan = {.reserve = &log->reserve, .size = size};
     do status = (begins ? segment_begin : segment_grow)(log, size, left, error);
     while (reserve_retry(&loan, status == VEL_E_IO && borrows, error));
@@ -214,8 +220,8 @@ vel_status log_reserve(vel_log *log, uint64_t size, bool nonblock, uint8_t **to,
     if (begins && must_seal_first(log)) return VEL_LOG_FULL;
     if (pthread_mutex_trylock(&log->prealloc_lock)) return VEL_LOG_FULL;
     vel_status status = extend(log, size, begins, false, error);
-    if (status == VEL_E_IO && log->reserve_use && file_error_is_disk_full(error) &&
-        reserve_admit(&log->reserve, log->reserve_use, size))
+    bool is_full = status == VEL_E_IO && file_error_is_disk_full(error);
+    if (is_full && log->reserve_use && reserve_admit(&log->reserve, log->reserve_use, size))
         status = extend(log, size, begins, true, error);
     pthread_mutex_unlock(&log->prealloc_lock);
     /* The disk accepts write calls, but mapped writes to the same pages keep failing. */
@@ -224,10 +230,13 @@ vel_status log_reserve(vel_log *log, uint64_t size, bool nonblock, uint8_t **to,
         status = file_fail(error, ENOSPC, log->active->path, "write to the memory-mapped log");
     }
     if (status) {
-        if (status == VEL_E_IO && error) {
-            snprintf(log->full_text, sizeof log->full_text, "%s", error->what);
-            log->refused_size = size;
-        }
+        if (status != VEL_E_IO || !error) return status;
+        log->refused_size = size;
+        if (is_full && log->frame_floor)  /* the node reports that, and stays healthy otherwise */
+            return file_fail(error, ENOSPC, log->directory->path,
+                             "write %llu bytes without using the disk reserve of the cluster",
+                             (unsigned long long)size);
+        snprintf(log->full_text, sizeof log->full_text, "%s", error->what);
         return status;
     }
     log->full_text[0] = 0;
@@ -407,7 +416,7 @@ void log_preallocate(vel_log *log, vel_commit_lock *commit_lock) {
     pthread_mutex_lock(&log->prealloc_lock);
     commit_lock_interleave(commit_lock);
     vel_segment *s = log->active, copy;
-    preallocation p = {s ? log_prealloc_size(log) : 0, headroom(log), fill_chunk(log)};
+    preallocation p = {s ? log_prealloc_size(log) : 0, left_in_advance(log), fill_chunk(log)};
     uint64_t segment_size = log_segment_size(log);
     if (s) copy_for_growth(s, &copy);
     commit_lock_release(commit_lock);
@@ -458,7 +467,7 @@ void log_prepare_frame(vel_log *log, vel_commit_lock *commit_lock, uint64_t size
     if (fence_check(log->directory, NULL) || atomic_get_acquire(&log->failed)) return;
     pthread_mutex_lock(&log->prealloc_lock);
     commit_lock_interleave(commit_lock);
-    preallocation p = {size, headroom(log), fill_chunk(log)};
+    preallocation p = {size, left_in_advance(log), fill_chunk(log)};
     commit_lock_release(commit_lock);
     if (!prepare_active(log, commit_lock, p)) prepare_next(log, commit_lock, p);
     pthread_mutex_unlock(&log->prealloc_lock);

@@ -430,6 +430,8 @@ VEL_INLINE vel_status begin_frame(batch *b, size_t count, int flags, uint8_t **f
     vel_status status = e->options.sync_writes ? engine_undo_reserve(e, b->write_count) : VEL_OK;
     if (status) return status;
     e->log.reserve_use = disk_full_reserve_use(e, only_deletes(b, count), flags);
+    e->log.frame_floor = vel_unlikely(atomic_get_relaxed(&e->log.floor))
+                             ? disk_full_floor(e, b->writes, count, e->log.reserve_use) : 0;
     status = log_begin(&e->log, b->frame_size, nonblock, frame, error);
     if (status || !throttle_is_on(e) || flags & APPLY_NO_WAIT) return status;
     return throttle_charge(e, b->frame_size, nonblock, &outcome->delay);
@@ -587,6 +589,7 @@ VEL_INLINE vel_status apply_chosen(vel_engine *e, vel_write *writes, size_t coun
             retry.interleaved = engine_is_interleaving(e);
             retry.rebuilt = e->keyspaces.rebuilt_at != rebuilt_at;
             retry.disk.size = e->log.refused_size;
+            retry.disk.floor = e->log.frame_floor;
             retry.disk.borrows = e->log.reserve_use != RESERVE_UNUSED;
         }
         commit_end(e, outcome, next_expiry);

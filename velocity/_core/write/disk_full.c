@@ -4,8 +4,31 @@
 #include "db/wake.h"
 #include "log/space_policy.h"
 #include "snapshot/retention.h"
+#include "write/soft_limit.h"
 
 #define FUTILE_PASSES_MAX 3  /* other writers may take the renewed allowance first */
+
+uint64_t disk_full_floor(const vel_engine *e, const vel_write *writes, size_t count,
+                         reserve_use use) {
+    uint64_t floor = atomic_get_relaxed(&e->log.floor);
+    if (use == RESERVE_DELETES) return 0;
+    if (e->options.soft_limit && !soft_limit_local_bytes(writes, count)) return 0;
+    return use == RESERVE_JOBS ? floor / 2 : floor;
+}
+
+void disk_full_set_floor(vel_engine *e, uint64_t bytes) {
+    atomic_set_relaxed(&e->log.floor, bytes);
+}
+
+bool disk_full_reclaim(vel_engine *e, bool thorough) {
+    if (!e->directory || engine_enter(e)) return false;
+    unsigned demand = thorough ? DEMAND_SPACE | DEMAND_ALL : DEMAND_SPACE;
+    uint64_t seen = UINT64_MAX;
+    (void)background_wait_space(e, demand, &seen);  /* only sets `seen` */
+    bool reclaimed = background_wait_space(e, demand, &seen);
+    engine_leave(e);
+    return reclaimed;
+}
 
 static unsigned demand_of(const disk_full_state *state) {
     return state->borrows ? DEMAND_SPACE | DEMAND_ALL : DEMAND_SPACE;
@@ -43,6 +66,7 @@ bool disk_full_retry(vel_engine *e, int flags, disk_full_state *state, const vel
     }
     if (retention_free_disk(e)) return true;
     uint64_t free = file_system_free(e->directory->fd);
+    free = free > state->floor ? free - state->floor : 0;
     commit_lock_take(&e->commit_lock);
     bool is_hopeless = !state->borrows && !could_fit(e, state->size, free);
     bool failed = clock_monotonic_ns() < e->compaction_next;

@@ -1,5 +1,8 @@
 /* disk_full.h: retries batches that failed on a full disk.
  *
+ * On a cluster node, the disk is full for local and eventual collections once its free space is
+ * down to a *floor*. The rest is for the entries of the Raft log, which no node may refuse.
+ *
  * Threads: any, with no engine lock held.
  */
 #ifndef VEL_DISK_FULL_H
@@ -11,6 +14,7 @@ typedef struct {
     uint64_t reclaims_seen;  /* UINT64_MAX before the first failure */
     uint8_t futile_passes;   /* consecutive ones that have reclaimed nothing */
     uint64_t size;           /* of the refused frame */
+    uint64_t floor;          /* the free bytes that it must leave */
     bool borrows;            /* the batch may use the reserve */
 } disk_full_state;
 
@@ -21,6 +25,14 @@ VEL_INLINE reserve_use disk_full_reserve_use(const vel_engine *e, bool only_dele
     bool changes_jobs = flags & (APPLY_HEADROOM | APPLY_DRAINS) && e->log.has_queue;
     return changes_jobs ? RESERVE_JOBS : RESERVE_UNUSED;
 }
+
+/* The part of the floor that a batch must leave free, given its use of the reserve. */
+uint64_t disk_full_floor(const vel_engine *e, const vel_write *writes, size_t count,
+                         reserve_use use);
+void disk_full_set_floor(vel_engine *e, uint64_t bytes);
+/* Wait until compaction has freed some space, as a batch on a full disk does. With `thorough`, it
+ * rewrites segments with little garbage too. Returns false if a complete pass has freed none. */
+bool disk_full_reclaim(vel_engine *e, bool thorough);
 
 /* Call it when a batch fails with VEL_E_IO. Returns whether it may succeed now, because compaction
  * has reclaimed space. */

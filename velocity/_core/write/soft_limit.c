@@ -26,11 +26,16 @@ vel_status soft_limit_defragment(vel_engine *e, int flags) {
     return VEL_OK;
 }
 
-vel_status soft_limit_check_batch(vel_engine *e, const vel_write *writes, size_t count, int flags) {
+uint64_t soft_limit_local_bytes(const vel_write *writes, size_t count) {
     uint64_t size = 0;
     for (const vel_write *w = writes; w < writes + count; w++)
         if ((w->kind == WRITE_PUT || w->kind == WRITE_MERGE || w->kind == WRITE_EDIT) &&
             w->collection->level)
             size += RECORD_HEADER_SIZE + w->body_size + (w->id ? w->id_size : 0);
+    return size;
+}
+
+vel_status soft_limit_check_batch(vel_engine *e, const vel_write *writes, size_t count, int flags) {
+    uint64_t size = soft_limit_local_bytes(writes, count);
     return size ? soft_limit_check(e, size, false, (flags & APPLY_NONBLOCK) != 0) : VEL_OK;
 }

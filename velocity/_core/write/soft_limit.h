@@ -17,6 +17,8 @@ vel_status soft_limit_check(vel_engine *e, uint64_t size, bool headroom, bool no
 /* Call it before each batch, because no failed allocation reveals that free blocks of other sizes
  * exceed the limit. Returns VEL_OK, or VEL_BUSY with APPLY_NONBLOCK. */
 vel_status soft_limit_defragment(vel_engine *e, int flags);
+/* The bytes of a batch's writes that soft_limit_check_batch does not exempt. */
+uint64_t soft_limit_local_bytes(const vel_write *writes, size_t count);
 /* soft_limit_check for the local writes of a batch. It exempts deletes, the records of other nodes
  * and the internal collections, which are local. */
 vel_status soft_limit_check_batch(vel_engine *e, const vel_write *writes, size_t count, int flags);

@@ -32,6 +32,7 @@ from velocity.py.cluster.backup import remove_temporary
 from velocity.py.cluster.bootstrap import bootstrap
 from velocity.py.cluster.local_names import LocalNames
 from velocity.py.cluster.monitoring import NodeAdmin
+from velocity.py.cluster.node.admission import admit_load
 from velocity.py.cluster.node.batching import RequestBatcher
 from velocity.py.cluster.node.join import enter_cluster
 from velocity.py.cluster.node.lifecycle import ManagedNode
@@ -108,7 +109,9 @@ class NodeBackend(EmbeddedBackend):
             settings = {name: getattr(config, name) for name in REPLICA_SETTINGS}
             listener = Listener(address_of(cluster.listen))
             try:
-                self.node = ManagedNode(cluster, directory, settings_in(config), settings)
+                self.node = ManagedNode(
+                    cluster, directory, settings_in(config), settings, self.engine
+                )
             except BaseException as error:
                 listener.socket.close()
                 if isinstance(error, CorruptionError) and error.remedy is None:
@@ -125,6 +128,7 @@ class NodeBackend(EmbeddedBackend):
         self.eventual.backend.prepare_index = partial(prepare_index, replicated.writer.proposer)
         self.eventual.backend.prepare_schema = partial(prepare_schema, replicated.writer.proposer)
         self.eventual.backend.catch_up = partial(self.node.read_barrier, config.timeout)
+        self.eventual.backend.admit = partial(admit_load, self.node)
         self.eventual.backend.whole = self
         self.node.replica.belong_to(self)
         self.node.replica.history.check_serving = self.node.check_serving

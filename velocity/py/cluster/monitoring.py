@@ -148,6 +148,7 @@ class NodeAdmin(EmbeddedAdmin):
         alerts["clock"] = alerts["clock"] or clocks_alert(self._node.peers.clock_offsets())
         if self._config.max_memory is not None and not alerts["memory"]:
             alerts["memory"] = memory_alert(self._node.state.engines, self._config.max_memory)
+        alerts["disk"] = self._node.space.alert() or alerts["disk"]
         alerts["collections"] = self._names.alert()
         alerts["settings"] = settings_alert(self._node.members)
         members = self.cluster().members()

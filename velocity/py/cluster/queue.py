@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from velocity._core.document import Document
 from velocity._core.engine import JobWaiter, Renewer, check_write, queue_call_jobs
-from velocity._core.errors import MemoryLimitError, NotFoundError, QueryError
+from velocity._core.errors import NotFoundError, QueryError
 from velocity._core.waiting import steady_clock
 from velocity.py.api.dry_run import validate_ops
 from velocity.py.api.indexes import index_definition
@@ -22,7 +22,17 @@ from velocity.py.api.queue.records import NOTHING_TAKEN, Claimed, ClaimRequest, 
 from velocity.py.api.queue.ruled import RuledJobStore
 from velocity.py.api.queue.settings import lacks_slot_index, store_settings, stored_settings
 from velocity.py.api.queue.store import NO_KEYWORDS, VERBS, JobStore
-from velocity.py.cluster.node.admission import admit, headroom, result_size
+from velocity.py.cluster.node import sizes
+from velocity.py.cluster.node.admission import (
+    admit,
+    admit_at_once,
+    admit_jobs,
+    admit_kept,
+    admitted,
+    fits_headroom,
+    headroom,
+    result_size,
+)
 from velocity.py.cluster.raft.capabilities import CURRENT_QUEUE_RULES, QUEUE_OPERATIONS, Capability
 from velocity.py.cluster.writes.long_searches import LongSearchError
 from velocity.py.cluster.writes.steps import prepare_index
@@ -131,9 +141,12 @@ class ReplicatedJobStore(RuledJobStore):
 
     @_operation
     def put(self, jobs: Sequence[Sequence[Any]], *terms: Any) -> Any:
-        message = self._message("put", self._storable(jobs), *terms)
-        admit(self._node, len(message))
-        return self._propose(message)
+        jobs = self._storable(jobs)
+        message = self._message("put", jobs, *terms)
+        if not sizes.is_claimable(self._node, len(message)):
+            admit_jobs(self._node, jobs)
+        with admitted(self._node, len(message), len(jobs) * CLAIM_GROWTH):
+            return self._propose(message)
 
     @_operation
     def take(self, request: ClaimRequest) -> Taken | None:
@@ -163,7 +176,7 @@ class ReplicatedJobStore(RuledJobStore):
         targets = jobs if event == events.RENEW else self._storable(jobs)
         message = self._message("apply", event, targets, duration, backoff)
         if event == events.DONE:
-            self._admit_results(targets)
+            self._admit_results(targets, is_kept=duration > 0)
         elif event in (events.RETRY, events.FAIL) and not self._fits(len(message)):
             without_errors = [[id, token, None] for id, token, _ in jobs]
             message = self._message("apply", event, without_errors, duration, backoff)
@@ -176,7 +189,7 @@ class ReplicatedJobStore(RuledJobStore):
         if fields and "error" in fields and not self._fits(result_size(fields)):
             fields = {**fields, "error": None}
         targets = self._storable([[id, token, fields]])
-        self._admit_results(targets)
+        self._admit_results(targets, is_kept=fields is not None and fields.get("state") == "done")
         return self._propose(self._message("change", *targets[0], delay, ttl))
 
     def is_ready(self, verb: str | None, args: list[Any], size: int) -> bool:
@@ -201,8 +214,9 @@ class ReplicatedJobStore(RuledJobStore):
                 jobs = [[id, token, fields]]
             case _:
                 jobs, *_ = args
-        admit(self._node, size)
-        return self._are_valid(jobs)
+        if not (sizes.is_claimable(self._node, size) and self._are_valid(jobs)):
+            return False
+        return admit_at_once(self._node, size, len(jobs) * CLAIM_GROWTH)
 
     # --- proposing ---
 
@@ -224,20 +238,14 @@ class ReplicatedJobStore(RuledJobStore):
         return message
 
     def _fits(self, size: int) -> bool:
-        if self._node.replica.max_memory is None:
-            return True
-        try:
-            with headroom():
-                admit(self._node, min(size, self._node.replica.max_memory))
-        except MemoryLimitError:
-            return False
-        return True
+        return fits_headroom(self._node, size)
 
-    def _admit_results(self, jobs: events.Targets) -> None:
-        if self._node.replica.max_memory is not None:
-            if size := sum(result_size(fields) for _, _, fields in jobs):
-                with headroom():
-                    admit(self._node, size)
+    def _admit_results(self, jobs: events.Targets, is_kept: bool) -> None:
+        if size := sum(result_size(fields) for _, _, fields in jobs):
+            with headroom():
+                admit(self._node, size)
+        elif is_kept:
+            admit_kept(self._node, len(jobs))
 
     def _require_claim_indexes(self) -> None:
         """A node or client of 0.3.0 stores a `key_limit` without its index."""

@@ -14,7 +14,7 @@ import os
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
 
-from velocity._core.errors import CorruptionError, SchemaError, VelocityError
+from velocity._core.errors import CorruptionError, SchemaError, StorageError, VelocityError
 from velocity.py.api.database import VelocityDB
 from velocity.py.cluster.node.log_store import BASE, EngineLogStore
 from velocity.py.cluster.raft.entries import unpack
@@ -29,6 +29,7 @@ from velocity.py.cluster.state.replica import Failure, Reply
 from velocity.py.cluster.state.replica_backend import reject_discarded
 from velocity.py.config.settings import Config
 from velocity.py.records.enums import StorageMode
+from velocity.py.runtime.files import DISK_FULL
 from velocity.py.wire.values import decoded
 
 SETTINGS = {"storage_mode": StorageMode.PERSISTENT}  # the data may be larger than memory
@@ -90,6 +91,10 @@ class _EntryReplay:
         data = self._usable_data()
         try:
             state.apply(index, term, data, members, self._supervise)
+        except StorageError as error:
+            if self._call is not None and error.errno in DISK_FULL:
+                error.amend(remedy=self._remedy_for_space())
+            raise
         except OSError:
             raise
         except Exception as error:
@@ -143,6 +148,13 @@ class _EntryReplay:
             return Skipped(index, term, None, None, reason, command)
         call = self._calls[self._call - 1]
         return Skipped(index, term, self._call, _operation(call), reason, call)
+
+    def _remedy_for_space(self) -> str:
+        failed = self._describe("")
+        return (
+            f"Free some space for {failed.subject}. If no node has space for it, discard the write "
+            f"with --skip-entry {failed.log_index}:{failed.call}"
+        )
 
     def _undecided(self, error: Exception) -> VelocityError:
         failed = self._describe(_reason(error))

@@ -23,7 +23,8 @@ from velocity.py.api.methods import METHODS, WIRE_METHODS, Access, Method
 from velocity.py.api.queue.served import serve_call
 from velocity.py.api.watch import Watch
 from velocity.py.cluster.conversation import NodeConversation
-from velocity.py.cluster.node.admission import admit
+from velocity.py.cluster.node import sizes
+from velocity.py.cluster.node.admission import admit_at_once
 from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.queue import ReplicatedJobStore
 from velocity.py.cluster.raft import capabilities
@@ -81,18 +82,24 @@ class LogWrites:
             return self._backend.send(METHODS[method], self._collection, args, kwargs)
         return self._write(method, self._message(method, args, kwargs))
 
+    def _may_propose(self, method: str, message: bytes) -> bool:
+        """Whether a call may be proposed as it is, without any wait besides that for its entry."""
+        backend, name = self._backend, self._collection.name
+        args, kwargs = arguments_of(message)
+        if not backend.writer.is_ready(method, args, kwargs, self._collection._native_types):
+            return False
+        if self._proposer.needs_extra_acks(name):
+            return False
+        extra = sizes.of_call(backend.node, method, name, args, kwargs)
+        return admit_at_once(backend.node, len(message), extra, adds=not METHODS[method].removes)
+
     async def request_in_task(
         self, runner: Runner, method: str, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> Any:
         backend, loop = self._backend, runner.loop()
         message = self._message(method, args, kwargs)
-        is_ready = backend.writer.is_ready(
-            method, *arguments_of(message), self._collection._native_types
-        )
-        if not is_ready or self._proposer.needs_extra_acks(self._collection.name):
+        if not self._may_propose(method, message):
             return await runner.wait(self._write, method, message)  # those waits take a thread
-        if not METHODS[method].removes:
-            admit(backend.node, len(message))
         call = PendingRequest(
             message, loop, TaskWait(loop), steady_clock() + backend.config.timeout
         )

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import os
 import shutil
+from functools import partial
 from typing import Any, cast
 
 from velocity._core.errors import UnavailableError
 from velocity._core.waiting import PendingRequest
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
+from velocity.py.cluster.node.disk import COPIES
 from velocity.py.cluster.node.node import Node
+from velocity.py.cluster.node.space import ClusterSpace, Measurement
 from velocity.py.cluster.raft.entries import CallBatch, unpack
 from velocity.py.cluster.replicated import ReplicatedBackend
 from velocity.py.cluster.state.operations import Pause
@@ -18,6 +21,7 @@ from velocity.py.cluster.state.replica import Failure, Replica, Reply
 from velocity.py.cluster.writes.steps import removal_of
 from velocity.py.config.settings import Config
 from velocity.py.simulation.disks import InvariantViolation
+from velocity.py.simulation.volumes import ModelledVolume
 
 START = 1  # the applied index of a new replica
 
@@ -55,6 +59,9 @@ class ReplicaNode:
         self.skew = skew  # of its wall clock, in ns
         self.members = world.members
         self._directory = os.path.join(world.directory, name)
+        self.volume = ModelledVolume(name, lambda: self.replica)
+        send = partial(world.send_report, name)
+        self.space = ClusterSpace(name, 0, world.exchange_reports, send, lambda: world.now / 1e9)
         self._open()
 
     def _open(self) -> None:
@@ -71,11 +78,24 @@ class ReplicaNode:
         with self.world.outside_calls():
             for data in self.world.log[self.replica.applied[0] - START :][:count]:
                 index = self.replica.applied[0] + 1
-                try:
-                    self.replica.apply(index, 1, unpack(data), self.members)
-                except Exception as error:  # it must not pass for the rejection of a call
-                    raise InvariantViolation(f"entry {index} stops {self.name}: {error}") from error
+                with self.volume.applying(index, data):
+                    self._apply_entry(index, data)
                 self.check_checksum()
+
+    def _apply_entry(self, index: int, data: bytes) -> None:
+        try:
+            self.replica.apply(index, 1, unpack(data), self.members)
+        except Exception as error:  # it must not pass for the rejection of a call
+            raise InvariantViolation(f"entry {index} stops {self.name}: {error}") from error
+
+    def update_space(self) -> None:
+        size, used, applied = self.volume.size, self.volume.used, self.replica.applied[0]
+        volume = Measurement(size - used, applied, size, used, 0, applied)
+        last_index = START + len(self.world.log)
+        self.space.update(volume, self.members.all, last_index, 0, self._backlog)
+
+    def _backlog(self, volume: Measurement) -> int:
+        return COPIES * sum(map(len, self.world.log[volume.applied - START :]))
 
     def expiry_step(self) -> bytes:
         """Return the call with which this node would remove expired documents as the leader."""
@@ -119,6 +139,9 @@ class ReplicaNode:
 
     def unavailable(self, outcome: str) -> UnavailableError:
         return UnavailableError("the call has timed out", outcome)
+
+    def check_serving(self) -> None:
+        """Do nothing: a simulated node always serves."""
 
     def can_read_locally(self) -> bool:
         return False

@@ -19,6 +19,7 @@ from velocity._core.engine import set_fixed_time
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.queue import job, late_claims, queue, schedules, state, transactional
 from velocity.py.api.queue.arguments import SECONDS_MAX
+from velocity.py.cluster.node.space import Report
 from velocity.py.cluster.raft.capabilities import NEWEST_VERSION
 from velocity.py.cluster.raft.entries import CallBatch, pack
 from velocity.py.cluster.raft.members import Members
@@ -34,6 +35,7 @@ from velocity.py.simulation.job_ledger import LEASE, JobLedger
 from velocity.py.simulation.ledger import Ledger
 from velocity.py.simulation.queue_workload import QueueWorkload
 from velocity.py.simulation.replica_node import ReplicaNode
+from velocity.py.simulation.volumes import SIZES, SPACIOUS, BulkWorkload
 from velocity.py.simulation.workload import OF_A_NODE, Workload, create_collections
 from velocity.py.values.clock import fixed_time
 from velocity.py.wire.values import encoded
@@ -49,6 +51,7 @@ SETTINGS: tuple[dict[str, Any], ...] = (
 OVERLAP = 0.2  # the probability that the world takes another step while a call waits
 FAULT_RATE = 0.02  # of each way in which a proposal fails
 SESSION, FENCED_SESSION = 1, 2
+FILL_PART = 8  # a schedule ends with this part of its steps again, on small volumes
 COMPARE_INTERVAL = 250  # steps between two comparisons of all contents
 
 
@@ -70,6 +73,8 @@ class ReplicaWorld:
         self._has_faults = False  # also whether calls overlap
         self._fault_rate = FAULT_RATE
         self._steps = 0
+        self._bulk: BulkWorkload | None = None  # while the disks are being filled
+        self._is_exchanging = False
 
     def run(self, steps: int) -> None:
         """Raises InvariantViolation."""
@@ -85,6 +90,7 @@ class ReplicaWorld:
                 settings, skew = SETTINGS[number % len(SETTINGS)], self._random.choice(SKEWS)
                 settings = {**settings, "default": DEFAULTS[(number + self._seed) % len(DEFAULTS)]}
                 self._nodes.append(ReplicaNode(self, name, settings, skew))
+            self.exchange_reports()
             self._call(self._nodes[0], self._create)
             self._has_faults = True
             while self._steps < steps:
@@ -92,6 +98,7 @@ class ReplicaWorld:
                 while self._steps < end:
                     self._step()
                 self._compare()
+            self._fill_disks(steps // FILL_PART)
             self._finish()
 
     def _seed_queues(self, stack: ExitStack) -> None:
@@ -113,6 +120,28 @@ class ReplicaWorld:
         self._jobs = JobLedger(db, self._random, lambda: self.now)
         self.queue_workload = QueueWorkload(db, self._seed)
 
+    def _fill_disks(self, steps: int) -> None:
+        """Write to small and unequal volumes, and then free them."""
+        self._has_faults = False
+        bulk = self._call(self._nodes[0], lambda db: BulkWorkload(db, self._random))
+        self._resize_volumes(lambda: self._random.choice(SIZES))
+        self._bulk, self._has_faults, end = bulk, True, self._steps + steps
+        while self._steps < end:
+            self._step()
+        self._bulk, self._has_faults = None, False
+        self.count["refused writes"] += bulk.refused
+        for node in self._nodes:
+            node.apply()
+        self._call(self._nodes[0], bulk.free)
+        self._resize_volumes(lambda: SPACIOUS)
+
+    def _resize_volumes(self, size: Callable[[], int]) -> None:
+        for node in self._nodes:
+            node.apply()
+            node.volume.size = size()
+        self.now += SECOND  # so that every node reports
+        self.exchange_reports()
+
     def _finish(self) -> None:
         """End the faults. Once all leases and delays have passed, every job must finish."""
         self._has_faults = False
@@ -132,7 +161,9 @@ class ReplicaWorld:
         self.now += self._random.randrange(SECOND // 50)
         node = self._random.choice([each for each in self._nodes if each not in self._calling])
         roll = self._random.random()
-        if roll < 0.01 and not self._calling:
+        if self._bulk is not None:
+            self._step_on_small_volumes(node, self._bulk)
+        elif roll < 0.01 and not self._calling:
             self.now += self._random.randrange(2 * LEASE * SECOND)
         elif roll < 0.74:
             calls = self.workload.call, self.queue_workload.call, self._jobs.call
@@ -153,6 +184,11 @@ class ReplicaWorld:
             self.log.append(self._random.choice(self.log[-5:]))  # a retried proposal
         else:
             self._disturb(node)
+
+    def _step_on_small_volumes(self, node: ReplicaNode, bulk: BulkWorkload) -> None:
+        if self._random.random() < 0.3:  # otherwise the node has outdated reports
+            self.exchange_reports()
+        self._call(node, bulk.call)
 
     def _disturb(self, node: ReplicaNode) -> None:
         """Each of these changes the node's files, or the order in which its indexes were built."""
@@ -241,6 +277,18 @@ class ReplicaWorld:
         is_injected = self._has_faults and self._random.random() < self._fault_rate
         self.count[fault] += is_injected
         return is_injected
+
+    # --- disk space ---
+
+    def exchange_reports(self) -> None:
+        """Let every node send its report, and then take in those of the others."""
+        if not self._is_exchanging:
+            with patch.object(self, "_is_exchanging", True):
+                for node in 2 * self._nodes:
+                    node.update_space()
+
+    def send_report(self, sender: str, recipient: str, report: Report) -> None:
+        self._nodes[self.members.all.index(recipient)].space.on_report(sender, report)
 
     # --- invariants ---
 

@@ -1,5 +1,5 @@
-# The engines of a cluster node: checksum, clock, memory limit and write access. Included by
-# engine.pyx.
+# The engines of a cluster node: checksum, clock, memory limit, disk space and write access.
+# Included by engine.pyx.
 
 cdef extern from "write/replica.h" nogil:
     vel_status replica_track(vel_engine *e, vel_collection *c, vel_error *error)
@@ -18,6 +18,10 @@ cdef extern from "write/soft_limit.h" nogil:
 
 cdef extern from "write/size_limit.h" nogil:
     void size_limit_use_for_entries(bint on)
+
+cdef extern from "write/disk_full.h" nogil:
+    void disk_full_set_floor(vel_engine *e, uint64_t bytes)
+    bint disk_full_reclaim(vel_engine *e, bint thorough)
 
 cdef int CATALOG_CHANGES_KEPT = 256
 
@@ -101,3 +105,16 @@ def check_memory(Engine engine not None, uint64_t size, bint headroom=False):
                 engine_leave(e)
     if status:
         raise_status(e, status, NULL)
+
+
+def set_disk_floor(Engine engine not None, uint64_t size):
+    """Refuse the local writes that would leave less than `size` bytes free on the disk."""
+    disk_full_set_floor(engine.e, size)
+
+
+def reclaim_space(Engine engine not None, bint thorough):
+    """Wait until compaction has freed some disk space. Return False if it can free none."""
+    cdef bint reclaimed
+    with nogil:
+        reclaimed = disk_full_reclaim(engine.e, thorough)
+    return reclaimed

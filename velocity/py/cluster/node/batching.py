@@ -14,7 +14,8 @@ from velocity._core.engine import Request, queue_call_jobs
 from velocity._core.errors import VelocityError
 from velocity._core.waiting import steady_clock
 from velocity.py.api.methods import METHODS
-from velocity.py.cluster.node.admission import admit
+from velocity.py.cluster.node import sizes
+from velocity.py.cluster.node.admission import admit_at_once
 from velocity.py.cluster.node.node import CALL_MAX, Node
 from velocity.py.cluster.node.readers import ServedRead
 from velocity.py.cluster.node.replies import ClientRequest, encode_reply
@@ -84,10 +85,11 @@ class RequestBatcher:
     def _may_propose(self, call: dict[str, Any], size: int) -> bool:
         if (method := call["method"]) not in WRITES:
             return self._is_ready_for_queue(call, size)
-        if not METHODS[method].removes:
-            admit(self._node, size)
-        native_types = is_native_number(call["collection"][1])
-        return self._is_ready(method, call["args"], call.get("kwargs", {}), native_types)
+        (name, number), args, kwargs = call["collection"], call["args"], call.get("kwargs", {})
+        if not self._is_ready(method, args, kwargs, is_native_number(number)):
+            return False
+        extra = sizes.of_call(self._node, method, name, args, kwargs)
+        return admit_at_once(self._node, size, extra, adds=not METHODS[method].removes)
 
     def _deadline(self) -> float:
         return steady_clock() + bounded(self._timeout)

@@ -1,7 +1,8 @@
 """How a node stops: for a full disk until there is space again, and on request after a handover.
 
-A node whose disk is full stops like a failed one, and is dead to its peers. It resumes with a new
-Raft instance that starts from the stored log and state, as after a crash.
+Admission keeps the cluster's own writes from filling a disk. A node whose disk is full nevertheless
+stops like a failed one, and is dead to its peers. It frees what it can, and resumes with a new Raft
+instance that starts from the stored log and state, as after a crash.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from typing import Any
 from velocity._core.errors import DatabaseClosedError, StorageError, UnavailableError
 from velocity._core.loggers import logger
 from velocity._core.waiting import steady_clock
-from velocity.py.cluster.node.node import Node
+from velocity.py.cluster.node.disk import SpaceKeepingNode
 from velocity.py.cluster.node.proposals import EXPIRE, ProposalQueue
 from velocity.py.cluster.node.readers import ReadQueue
 from velocity.py.cluster.raft.log import RaftLog
@@ -37,7 +38,7 @@ def is_disk_full(error: BaseException) -> bool:
     return isinstance(error, OSError) and error.errno in DISK_FULL
 
 
-class ManagedNode(Node):
+class ManagedNode(SpaceKeepingNode):
     """A node that hands over before it closes, outlasts a full disk and reports a hung one.
 
     `failure` is set and `on_failure` is called after either kind of error. `fatal` tells which.
@@ -241,14 +242,25 @@ class ManagedNode(Node):
     def _wait_for_space(self) -> None:
         relapsed = steady_clock() < self._resumed_at + RELAPSE
         self._space_poll = min(2 * self._space_poll, SPACE_POLL_MAX) if relapsed else SPACE_POLL
+        has_freed = False
         while not self.fatal:
             try:
                 self.state.snapshots.on_disk_full()
+                has_freed = has_freed or self._try_to_free_space()
                 if self.closing.wait(self._space_poll) or self._try_to_resume():
                     return
             except Exception as error:
                 self._on_error(error)
         self.on_failure()
+
+    def _try_to_free_space(self) -> bool:
+        try:
+            self._free_space()
+        except StorageError as error:
+            if not self._is_temporary(error):
+                raise
+            return False
+        return True
 
     def _try_to_resume(self) -> bool:
         if failed := self._problems("log"):

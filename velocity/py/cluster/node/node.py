@@ -35,6 +35,7 @@ from velocity.py.cluster.node.proposals import EXPIRE, RETRY_INTERVAL, ProposalQ
 from velocity.py.cluster.node.readers import ReadQueue
 from velocity.py.cluster.node.replies import ClientRequest
 from velocity.py.cluster.node.request_scope import current
+from velocity.py.cluster.node.space import ClusterSpace
 from velocity.py.cluster.node.transport import Grants, PeerRejectedError, Transport
 from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.raft.consensus import STEP_KINDS, Consensus
@@ -71,6 +72,8 @@ class NodeFailedError(UnavailableError, DatabaseClosedError):
 
 
 class Node(Driver):
+    space: ClusterSpace  # disk.py maintains it
+
     def __init__(
         self, cluster: ClusterConfig, data_dir: str, shared: Settings, settings: dict[str, Any]
     ) -> None:

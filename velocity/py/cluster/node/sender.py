@@ -4,14 +4,17 @@ from __future__ import annotations
 
 import threading
 import time
+from contextlib import ExitStack
 
 from velocity._core.errors import (
     DatabaseClosedError,
     HistoryLostError,
     NotFoundError,
+    StorageError,
     UnavailableError,
 )
 from velocity._core.loggers import logger
+from velocity.py.cluster.node.admission import admitted_merge
 from velocity.py.cluster.node.lifecycle import ManagedNode, is_disk_full
 from velocity.py.cluster.state.chunks import split_call
 from velocity.py.cluster.state.outbox import Outbox
@@ -19,6 +22,7 @@ from velocity.py.cluster.state.outbox import Outbox
 PERIOD = 0.02  # minimum seconds between two polls for new writes
 PERIOD_MAX = 0.25  # maximum seconds that a poll waits for a write
 PROPOSAL_TIMEOUT = 5.0  # seconds until a call is proposed again
+FULL_DELAY = 1.0  # seconds until writes that did not fit on all nodes are packed again
 GC_INTERVAL = 1.0  # seconds between two garbage collections of clock records
 
 
@@ -69,8 +73,17 @@ class Sender:
 
     def _send(self) -> None:
         call = self._node.state.pack_local_writes(self._outbox.pack)
-        if call is not None and all(map(self._write, split_call(call, self._node.name))):
-            self._outbox.mark_sent()
+        if call is None:
+            return
+        with ExitStack() as stack:
+            try:
+                stack.enter_context(admitted_merge(self._node, call))
+            except (StorageError, UnavailableError):
+                self._outbox = Outbox(self._node.state.merger)  # deletes may supersede the writes
+                self._stopping.wait(FULL_DELAY)
+                return
+            if all(map(self._write, split_call(call, self._node.name))):
+                self._outbox.mark_sent()
 
     def _write(self, call: bytes) -> bool:
         """Replicate a call, retrying until it is applied. Returns False if stopped first."""

@@ -45,6 +45,7 @@ TRANSACTION_QUERIES = Capability(3)
 EFFECT_RUNS = Capability(3)  # effects name their collection once for consecutive writes
 SCOPED_PAUSES = Capability(3)  # a pause names its collections
 
+BOUNDED_MATCHES = Capability(4)  # a write by filter states for how many matches it was admitted
 CHECKSUM_CONDITIONS = Capability(4)  # effects can require that a collection is unchanged
 CURRENT_QUEUE_RULES = Capability(4)  # earlier entries are applied with the rules of 0.3.0
 PORTABLE_SIZES = Capability(4)  # size limits count field names in full (write/size_limit.h)

@@ -39,6 +39,7 @@ class _Extensions(TypedDict, total=False):
     listening: bool
     leads: int  # the term in which the sender of a fragment is the leader
     round_trip: float  # seconds, as the leader has measured it
+    space: list[int]
 
 
 class Message(_Extensions, total=False):
@@ -107,7 +108,7 @@ class Kind:
     PRE_VOTE_GRANTED = _kind("aye", "term poll")
     NEWER_TERM = _kind("term", "term")  # rejects a message from a stale term
     TIMEOUT_NOW = _kind("stand", "term")
-    KEEPALIVE = _kind("alive")  # with the sender's wall clock, its report or a resync request
+    KEEPALIVE = _kind("alive")  # with the sender's wall clock, a report or a resync request
     PROPOSE = _kind("propose", "data")  # forwards a proposal to the leader
     SNAPSHOT_CHUNK = _kind("piece", "term number part parts data at echo")
     SNAPSHOT_ACK = _kind("more", "term number part")

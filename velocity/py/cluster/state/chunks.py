@@ -10,7 +10,7 @@ from typing import Any
 
 from velocity.py.api.methods import MERGE
 from velocity.py.embedded.collection import EmbeddedCollection
-from velocity.py.wire.values import decoded_down_to, encoded
+from velocity.py.wire.values import decoded, decoded_down_to, encoded
 
 CHUNK_SIZE = 1 << 20  # bytes; small enough that one entry does not delay others for long
 WRITE_DEPTH = 4  # nesting: arguments, groups, one group, its writes
@@ -21,6 +21,12 @@ def merge_arguments(call: bytes) -> list[Any]:
     """Decode the arguments of a merge call, leaving its writes encoded."""
     arguments: list[Any] = decoded_down_to(WRITE_DEPTH, call)["args"]
     return arguments
+
+
+def only_deletes(call: bytes) -> bool:
+    """Whether a merge call stores no document."""
+    *_, groups = decoded(call)["args"]
+    return all(write[-1] is None for *_, writes in groups for write in writes)
 
 
 def split_call(call: bytes, node: str) -> list[bytes]:

@@ -22,6 +22,7 @@ from velocity._core.errors import (
     MemoryLimitError,
     NotFoundError,
     SchemaError,
+    StorageError,
     UnavailableError,
     collection_dropped_error,
 )
@@ -118,6 +119,7 @@ class EventualBackend(EmbeddedBackend):
     prepare_index: Callable[[Collection, IndexDefinition], None]
     prepare_schema: Callable[[Collection, Schema | None], None]
     catch_up: Callable[[], object]  # waits until this node has applied all committed entries
+    admit: Callable[[Sequence[Document]], None]  # raises StorageError if a load does not fit
     own: EmbeddedCollection  # the internal collection
 
     def __init__(self, config: Config, node: str) -> None:
@@ -162,6 +164,7 @@ class EventualBackend(EmbeddedBackend):
     def load(self, collection: Collection, documents: Sequence[Document]) -> None:
         """The modification time is not kept: it is the clock of the write, and each node has its
         own."""
+        self.admit(documents)
         now = time.time_ns()
         ops: list[Any] = [
             ("delete", collection, id, None, None, None)
@@ -243,7 +246,7 @@ class EventualBackend(EmbeddedBackend):
         """Complete each `evolve` that a crash or an error has interrupted."""
         for name in list(self.numbers):
             # After an error, it stays pending for `evolve` or the next start.
-            with suppress(MemoryLimitError, NotFoundError, SchemaError):
+            with suppress(MemoryLimitError, NotFoundError, SchemaError, StorageError):
                 collection = self.local_collection(name)
                 if read_metadata(collection).get("filling"):
                     self._fill(collection)

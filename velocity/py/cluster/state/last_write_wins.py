@@ -16,7 +16,13 @@ from typing import Any, NamedTuple
 
 from velocity._core.document import Document
 from velocity._core.engine import ChangeReader, LastWriteWinsBatch, coalesce_changes, set_fixed_time
-from velocity._core.errors import ConflictError, HistoryLostError, MemoryLimitError, SchemaError
+from velocity._core.errors import (
+    ConflictError,
+    HistoryLostError,
+    MemoryLimitError,
+    SchemaError,
+    StorageError,
+)
 from velocity._core.loggers import logger
 from velocity.py.api.attempts import Attempts
 from velocity.py.cluster.raft.members import APPLIED, MEMBERS, Members
@@ -109,7 +115,8 @@ class Merger:
         for name in self.db.arrange(layout, names):
             rewriter = self.db.backend.rewriter(self.db.documents(name))
             for id in self._unsent_ids(name):
-                with suppress(ConflictError, MemoryLimitError, SchemaError):  # it is sent as it is
+                # After an error, it is sent as it is.
+                with suppress(ConflictError, MemoryLimitError, SchemaError, StorageError):
                     rewriter.fill([id])
 
     def _unsent_ids(self, name: str) -> list[str]:

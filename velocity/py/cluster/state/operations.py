@@ -144,10 +144,20 @@ class Operations:
         return written if return_new else document
 
     def _write_matches(
-        self, named: Named, filter: Mapping[str, Any], update: Mapping[str, Any] | None
-    ) -> int:
-        """Update all matches, or delete them if `update` is None."""
-        return write_matches(self._collection(named), filter, update)
+        self,
+        named: Named,
+        filter: Mapping[str, Any],
+        update: Mapping[str, Any] | None,
+        most: int | None = None,
+    ) -> int | None:
+        """Update all matches, or delete them if `update` is None.
+
+        If there are more than `most`, which the nodes have space for, return None instead.
+        """
+        collection = self._collection(named)
+        if most is not None and len(collection) > most and collection.count(filter) > most:
+            return None
+        return write_matches(collection, filter, update)
 
     def _part(self, id: str, data: bytes) -> None:
         """Store a part of the writes of a later EFFECTS or RECORDS."""

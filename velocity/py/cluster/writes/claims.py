@@ -12,8 +12,9 @@ from velocity._core.document import Document
 from velocity._core.errors import ConflictError
 from velocity._core.waiting import steady_clock
 from velocity.py.api.collection import Collection
-from velocity.py.cluster.node.admission import admit
+from velocity.py.cluster.node.admission import admitted
 from velocity.py.cluster.node.node import CALL_MAX
+from velocity.py.cluster.node.sizes import stored_size
 from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.state.closed import is_deterministic_filter, is_deterministic_update
 from velocity.py.cluster.state.operations import CLAIM
@@ -88,9 +89,9 @@ class Claims:
                     (named(collection), filter, order, candidates, bool(return_new), ttl, update),
                     {},
                 )
-                if update is not None:
-                    admit(proposer.node, len(message))
-                claimed: Document | None = proposer.propose(message, [collection.name])
+                copied = 0 if update is None else max(map(stored_size, matches))
+                with admitted(proposer.node, len(message), copied, adds=update is not None):
+                    claimed: Document | None = proposer.propose(message, [collection.name])
                 self._window = max(WINDOW_MIN, self._window * WINDOW_DECAY)
                 return claimed
             except ConflictError:

@@ -21,7 +21,8 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.api.dry_run import validate_ops
 from velocity.py.api.handles import CollectionHandle
 from velocity.py.api.methods import METHODS, Call, Method
-from velocity.py.cluster.node.admission import admit
+from velocity.py.cluster.node import sizes
+from velocity.py.cluster.node.admission import admitted
 from velocity.py.cluster.node.node import CALL_MAX
 from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.raft.members import APPLIED, REPLICA_META
@@ -36,7 +37,7 @@ from velocity.py.cluster.writes.long_searches import (
     LongSearches,
     is_long_search,
 )
-from velocity.py.cluster.writes.proposer import Proposer, named
+from velocity.py.cluster.writes.proposer import Proposer, named, parts_size
 from velocity.py.config.settings import Config
 from velocity.py.embedded.backend import engine_of
 from velocity.py.embedded.collection import direct
@@ -55,6 +56,7 @@ from velocity.py.wire.values import call_encoder, encoded
 T = TypeVar("T")
 
 APPLY_TIME = 50e-6  # seconds beyond `timeout` that a call waits for each document that it writes
+SPARE_PART, SPARE_MIN = 16, 8  # a write by filter may find so many more matches than it has counted
 
 
 class NeedsUpgradeError(Exception):
@@ -212,17 +214,22 @@ class EffectsBackend(RpcBackend):
         if 0 < count <= WRITES_MAX and is_long_search(self.proposer, collection, filter):
             return None
         head = {"method": WRITE_MATCHES, "collections": [collection.name]}
+        args, most = (named(collection), filter, update), count + count // SPARE_PART + SPARE_MIN
+        bound = (most,) if self.proposer.supports(capabilities.BOUNDED_MATCHES) else ()
         try:
-            message = call_encoder(head, None, CALL_MAX)((named(collection), filter, update), {})
+            message = call_encoder(head, None, CALL_MAX)((*args, *bound), {})
         except SchemaError:  # too large for one entry
             return None
         growth = count * len(encoded({"update": update}))
         if not 0 < growth <= MESSAGE_MAX:  # it needs no entry, or could exhaust every node's memory
             return None
-        if update is not None:
-            admit(self.proposer.node, growth)
-        with extended(count * APPLY_TIME):
-            written: int = self.proposer.propose(message, [collection.name], self._attempts.holder)
+        node, adds = self.proposer.node, update is not None
+        stored = sizes.of_matches(node, collection.name, filter, count, keeps=adds)
+        spare = (stored + growth) // SPARE_PART
+        extra = stored + spare - growth  # the Raft log has the update only once
+        with admitted(node, growth, extra, adds), extended(count * APPLY_TIME):
+            reply = self.proposer.propose(message, [collection.name], self._attempts.holder)
+        written: int | None = reply
         return written
 
     def hold_rewritten(self, collection: Collection, write: filtered_writes.FilteredWrite) -> None:
@@ -255,10 +262,14 @@ class EffectsBackend(RpcBackend):
         return kind, collection, id, fields, ttl, expected
 
     def _propose(self, ops: list[Op]) -> list[int]:
+        node, data = self.proposer.node, self.proposer.encode_ops(ops)
+        stored = sizes.of_writes(node, [(op[0], op[1].name, op[2], op[3]) for op in ops])
+        adds = any(op[3] is not None for op in ops)
+        with admitted(node, len(data), stored + parts_size(data), adds):
+            return self._propose_admitted(ops, data)
+
+    def _propose_admitted(self, ops: list[Op], data: bytes) -> list[int]:
         proposer, written = self.proposer, {op[1].name for op in ops}
-        data = proposer.encode_ops(ops)
-        if any(op[3] is not None for op in ops):
-            admit(proposer.node, len(data))
         if proposer.supports(capabilities.CLOSED_OPERATIONS):
             since, holder = self._since or 0, self._attempts.holder
             return proposer.propose_effects(

@@ -14,7 +14,7 @@ from velocity._core.waiting import PendingRequest, Wait, steady_clock
 from velocity.py.api.backend import Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Method
-from velocity.py.cluster.node.admission import admit
+from velocity.py.cluster.node.admission import admitted
 from velocity.py.cluster.node.node import CALL_MAX, Node
 from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.raft.capabilities import Capability
@@ -35,6 +35,11 @@ UPGRADE_WAIT, UPGRADE_POLL = 3.0, 0.02  # seconds; a new cluster also begins wit
 def named(collection: Collection) -> Named:
     """Return the name and the number that identify a collection in a call."""
     return [collection.name, collection._number]
+
+
+def parts_size(data: bytes) -> int:
+    """Return the bytes that every node stores until the last entry of these writes arrives."""
+    return len(data) // PART_SIZE * PART_SIZE
 
 
 class Proposer:
@@ -155,9 +160,9 @@ class Proposer:
         )
         records_of(documents)  # validates them
         data = encoded({"documents": documents})
-        admit(self.node, len(data))
-        message = _call(RECORDS, named(collection), *self._propose_parts(data, None))
-        self.propose(message, [collection.name])
+        with admitted(self.node, len(data), parts_size(data)):
+            message = _call(RECORDS, named(collection), *self._propose_parts(data, None))
+            self.propose(message, [collection.name])
 
     def _propose_parts(self, data: bytes, holder: str | None) -> tuple[list[str], bytes]:
         """Store all but the end of `data` on every node. Return the parts' ids, and that end."""

@@ -12,7 +12,8 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import Method
 from velocity.py.api.revisions import expects_revision
-from velocity.py.cluster.node.admission import adds_data, admit
+from velocity.py.cluster.node import sizes
+from velocity.py.cluster.node.admission import adds_data, admitted
 from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.state.closed import is_deterministic
@@ -134,9 +135,10 @@ class Writer:
                 "all nodes must run VelocityDB 0.2.0 or later for this write with "
                 "expected_revision. Finish the upgrade of the cluster, or start its missing nodes"
             )
-        if adds_data(method.name, args, kwargs):
-            admit(self.proposer.node, len(message))
-        return self.proposer.propose(message, _names_in(method, collection, args, kwargs))
+        node, name = self.proposer.node, None if collection is None else collection.name
+        extra = sizes.of_call(node, method.name, name, args, kwargs)
+        with admitted(node, len(message), extra, adds_data(method.name, args, kwargs)):
+            return self.proposer.propose(message, _names_in(method, collection, args, kwargs))
 
     def _evaluate(
         self,

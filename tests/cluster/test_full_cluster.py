@@ -1,0 +1,292 @@
+"""A cluster on small volumes refuses what a node could not apply, and can always be freed."""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+import re
+import shutil
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+import velocity
+from support.cluster.clusters import Cluster
+from support.cluster.volumes import MIB, fill, incompressible, resize, used_part, volumes
+from support.waiting import DEADLINE, eventually
+from velocity import BatchOperation, Schema, StorageError
+from velocity.py.cli import main
+from velocity.py.cluster.state.operations import WRITE_MATCHES
+from velocity.py.wire.values import encoded
+
+pytestmark = pytest.mark.slow
+
+SIZE = 64  # MiB
+
+
+@pytest.fixture
+def start(tmp_path, caplog):
+    """Returns a function that starts nodes on volumes of given sizes. None may be suspended."""
+    with contextlib.ExitStack() as stack:
+
+        def start(sizes=(SIZE, SIZE, SIZE)):
+            stack.enter_context(volumes(tmp_path, *sizes))
+            return stack.enter_context(Cluster(tmp_path, len(sizes), timeout=DEADLINE))
+
+        yield start
+    assert not [each for each in caplog.get_records("call") if "suspended" in each.getMessage()]
+
+
+def load(db, mebibytes, name="files"):
+    files = db.create_collection(name, consistency="strong")
+    for _ in range(2 * mebibytes):
+        files.put_many(incompressible(32))
+    return files
+
+
+def accepts_again(collection):
+    def put():
+        with contextlib.suppress(StorageError):
+            collection.put_many(incompressible(64))
+            return True
+
+    eventually(put)
+
+
+def in_a_transaction(db, files):
+    with db.transaction() as transaction:
+        for id in files.keys():
+            transaction.update("files", id, {"n": 1})
+
+
+def with_a_large_default(db, files):
+    files.evolve(Schema().add_field("text", "string", default="x" * 16000))
+
+
+def by_id(files):
+    return [BatchOperation("update", "files", id, {"n": 1}) for id in files.keys()]
+
+
+TOO_LARGE = [
+    lambda db, files: files.update_where({}, {"$set": {"n": 1}}),
+    lambda db, files: files.update_where({}, {"$set": {"n": 1}}, limit=10**6),
+    lambda db, files: files.update_where({}, [{"$set": {"n": {"$add": [1, 1]}}}]),
+    lambda db, files: files.put_many(incompressible(500)),
+    lambda db, files: db.batch(by_id(files)),
+    lambda db, files: db.batch([BatchOperation("update", "files", fields={"n": 1}, filter={})]),
+    in_a_transaction,
+    with_a_large_default,
+]
+
+
+def test_a_write_that_exceeds_the_free_space_is_refused(start):
+    cluster = start()
+    files = load(cluster.nodes["n1"], 40)
+    with velocity.connect(cluster.addresses["n2"], timeout=DEADLINE) as client:
+        for db in (cluster.nodes["n1"], client):
+            for write in TOO_LARGE:
+                with pytest.raises(StorageError, match="disk space in the cluster") as refusal:
+                    write(db, db["files"])
+                assert refusal.value.errno == errno.ENOSPC
+    assert files.count({"n": {"$exists": True}}) == 0
+    assert files.update_where({}, {"$set": {"n": 1}}, batch_size=100) == len(files)
+    cluster.agree()
+
+
+def test_an_update_by_id_counts_the_size_of_its_document(start):
+    cluster = start()
+    files = cluster.nodes["n1"].create_collection("files", consistency="strong")
+    files.put("large", {"data": os.urandom(7 * MIB), "n": 0})
+    fill(files.put_many, counts=[32])
+    with velocity.connect(cluster.addresses["n2"], timeout=DEADLINE) as client:
+        for each in (files, client["files"]):
+            for write in (
+                lambda it: it.update("large", {"n": 1}),
+                lambda it: it.compare_and_swap("large", {"n": 0}, {"n": 1}),
+                lambda it: it.find_one_and_update({"n": 0}, {"$inc": {"n": 1}}),
+            ):
+                with pytest.raises(StorageError):
+                    write(each)
+    assert files.delete("large")
+
+
+def test_a_full_cluster_serves_all_that_frees_space_also_after_a_restart(start, tmp_path):
+    cluster = start()
+    db = cluster.nodes["n1"]
+    files, spare = db.create_collection("files", consistency="strong"), load(db, 1, "spare")
+    files.create_index("n", name="n")
+    jobs = db.queue("jobs")
+    for number in range(40):
+        jobs.put({"data": os.urandom(200_000), "number": number})
+    with db.lock("leader"):
+        pass
+    stored = fill(files.put_many)
+    assert (stored * (16 << 10) + 9 * MIB) / (SIZE * MIB) > 0.75
+    for name in list(cluster.nodes):
+        cluster.stop(name)
+    db, *others = map(cluster.start, cluster.addresses)
+    files, jobs = db["files"], db.queue("jobs")
+    fill(files.put_many)
+    fill(lambda documents: jobs.put(documents), counts=[1])
+    for each in (db, *others):
+        eventually(lambda each=each: "cluster is full" in each.health().checks["disk"])
+    assert not db.health().ok and db._backend.admin.unready_reason() is None
+    with db.lock("leader"):
+        assert len(files) >= stored
+    while job := jobs.claim():
+        job.done()
+    fill(files.put_many)
+    ids = list(files.keys())
+    assert files.delete(ids[0]) and files.find_one_and_delete({})
+    assert files.delete_where({"_id": {"$in": ids[100:110]}}) == 10
+    files.drop_index("n")
+    db.drop_collection(spare.name)
+    db.compact()
+    files.clear()
+    accepts_again(files)
+    eventually(lambda: db.health().checks["disk"] == "ok")
+    cluster.agree()
+
+
+def test_scattered_deletes_make_room_without_a_call_of_compact(start):
+    files = start().nodes["n1"].create_collection("files", consistency="strong")
+    fill(files.put_many)
+    files.delete_many(list(files.keys())[::14])
+    files.put_many(incompressible(32))
+
+
+def test_tombstones_need_space_too(start):
+    files = start([6]).nodes["n1"].create_collection("files", consistency="strong")
+    fill(files.put_many, size=8, counts=[2000])
+    with pytest.raises(StorageError, match="batch_size"):
+        files.delete_where({})
+    count = len(files)
+    assert files.delete_where({}, batch_size=count // 20) == count
+    fill(files.put_many, size=8, counts=[2000])
+    files.clear()
+    accepts_again(files)
+
+
+def test_large_writes_through_several_nodes_do_not_count_on_the_same_space(start):
+    cluster = start()
+    for name, db in cluster.nodes.items():
+        db.create_collection(name, consistency="strong").put_many({str(n): {} for n in range(2000)})
+
+    def grow(name):
+        with contextlib.suppress(StorageError):
+            return cluster.nodes[name][name].update_where({}, {"$set": {"x": os.urandom(16 << 10)}})
+
+    with ThreadPoolExecutor(3) as pool:
+        assert sorted(pool.map(grow, cluster.addresses), key=bool) == [None, None, 2000]
+    cluster.agree()
+
+
+def test_the_fullest_member_limits_the_cluster_until_it_is_removed(start, tmp_path):
+    cluster = start([SIZE, SIZE, SIZE // 4])
+    db = cluster.nodes["n1"]
+    files = db.create_collection("files", consistency="strong")
+    with ThreadPoolExecutor(3) as pool:
+        handles = [each["files"] for each in cluster.nodes.values()]
+        list(pool.map(lambda each: fill(each.put_many), handles))
+    assert "'n3'" in db.health().checks["disk"] and used_part(tmp_path / "n1") < 0.6
+    cluster.agree()
+    cluster.stop("n3")
+    eventually(lambda: "not responding" in db.health().checks["disk"])
+    assert fill(files.put_many) * (16 << 10) < 3 * MIB
+    db.cluster.remove_node("n3")
+    accepts_again(files)
+
+
+@pytest.mark.parametrize("level", ["local", "eventual"])
+def test_other_collections_leave_the_reserve_to_the_raft_log(start, tmp_path, level):
+    cluster = start([SIZE, SIZE // 2, SIZE])
+    db = cluster.nodes["n1"]
+    files, other = load(db, 1), db.create_collection("other", consistency=level)
+    fill(other.put_many)
+    eventually(lambda: "full" in db.health().checks["disk"])
+    assert db._backend.admin.unready_reason() is None
+    assert files.delete_where({}) == 64
+    other.clear()
+    accepts_again(files)
+    accepts_again(other)
+    if level == "eventual":
+        eventually(lambda: len(cluster.nodes["n2"]["other"]) == len(other))
+
+
+def test_a_job_that_a_full_cluster_could_not_claim_is_refused(start):
+    jobs = start([SIZE]).nodes["n1"].queue("jobs")
+    with pytest.raises(StorageError, match="a job must be at most"):
+        jobs.put({"data": bytes(7 * MIB)})
+
+
+def test_matches_that_arrive_after_the_admission_are_admitted_too(start):
+    db = start([SIZE]).nodes["n1"]
+    files, node = load(db, 32), db._backend.node
+    files.put("first", {"due": True})
+    ids = list(files.keys())
+    with ThreadPoolExecutor(1) as pool:
+        proposer = db._backend.replicated.writer.proposer
+        assert proposer.pause("test", DEADLINE, ["files"])  # holds back the admitted update
+        update = pool.submit(files.update_where, {"due": True}, {"$set": {"n": 1}})
+        eventually(node.writes.calls)
+        for at in range(0, len(ids), 64):
+            call = write_matches(files, {"_id": {"$in": ids[at : at + 64]}}, {"due": True})
+            proposer.propose(call, ["files"], "test")
+        proposer.resume("test")
+        with pytest.raises(StorageError, match="disk space in the cluster"):
+            update.result()
+
+
+def write_matches(collection, filter, update):
+    """Return the call that release 0.3.0 proposes for `update_where`, without any admission."""
+    args = [[collection.name, collection._number], filter, update]
+    return encoded({"method": WRITE_MATCHES, "args": args, "collections": [collection.name]})
+
+
+def stop_all(cluster):
+    for name in list(cluster.nodes):
+        cluster.stop(name)
+
+
+def test_the_way_out_after_a_write_that_no_node_can_apply(tmp_path, capsys):
+    with volumes(tmp_path, 32, 32), Cluster(tmp_path, 2, timeout=DEADLINE) as cluster:
+        db = cluster.nodes["n1"]
+        files = load(db, 20)
+        cluster.nodes["n2"].create_collection("own", consistency="local").put("a", {})
+        with pytest.raises(velocity.UnavailableError, match="suspended"):
+            db._backend.node.write(write_matches(files, {}, {"n": 1}), DEADLINE)
+        stop_all(cluster)
+
+        recover = ["cluster", "recover", "-d", str(tmp_path / "n1")]
+        assert main(recover) != 0
+        assert (
+            main([*recover, *re.findall(r"--skip-entry \S+", capsys.readouterr().err)[0].split()])
+            == 0
+        )
+        files = cluster.start("n1")["files"]
+        for part in ("journal", "replicated", "eventual"):
+            shutil.rmtree(tmp_path / "n2" / part)
+        other = cluster.join("n2", "n1")
+        assert len(other["files"]) == 20 * 64 and "a" in other["own"]
+        assert files.count({"n": 1}) == 0 and files.delete_where({}) == 20 * 64
+        cluster.agree()
+
+
+def test_the_way_out_after_the_raft_log_has_filled_the_disks(tmp_path):
+    with volumes(tmp_path, 2048, 2048), Cluster(tmp_path, 2, timeout=DEADLINE) as cluster:
+        load(cluster.nodes["n1"], 12)  # the logs keep all of it, as those of 0.3.0 do
+        cluster.agree()
+        stop_all(cluster)
+        for name in cluster.addresses:
+            resize(tmp_path / name, shutil.disk_usage(tmp_path / name).used)
+            for reserve in (tmp_path / name).rglob("RESERVE"):
+                reserve.unlink()
+        db, _ = map(cluster.start, cluster.addresses)
+        accepts_again(eventually(lambda: available(db, "files")))
+        assert len(db["files"]) == 13 * 64
+
+
+def available(db, name):
+    with contextlib.suppress(velocity.UnavailableError):
+        return len(db[name]) and db[name]
