@@ -132,6 +132,9 @@ def test_a_full_cluster_serves_all_that_frees_space_also_after_a_restart(start, 
     for each in (db, *others):
         eventually(lambda each=each: "cluster is full" in each.health().checks["disk"])
     assert not db.health().ok and db._backend.admin.unready_reason() is None
+    db.create_collection("files", consistency="strong", if_not_exists=True)
+    files.create_index("n", name="n")
+    files.evolve(None)
     with db.lock("leader"):
         assert len(files) >= stored
     while job := jobs.claim():

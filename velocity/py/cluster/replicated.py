@@ -5,7 +5,8 @@ from __future__ import annotations
 
 import functools
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext, suppress
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
@@ -24,7 +25,7 @@ from velocity.py.api.queue.served import serve_call
 from velocity.py.api.watch import Watch
 from velocity.py.cluster.conversation import NodeConversation
 from velocity.py.cluster.node import sizes
-from velocity.py.cluster.node.admission import admit_at_once
+from velocity.py.cluster.node.admission import admit_at_once, headroom
 from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.queue import ReplicatedJobStore
 from velocity.py.cluster.raft import capabilities
@@ -235,13 +236,26 @@ class ReplicatedBackend(RpcBackend):
         return local.watch(filter, since)
 
     def create_index(self, collection: Collection, index: IndexDefinition) -> None:
-        steps.prepare_index(self.writer.proposer, collection, index)
-        super().create_index(collection, index)
+        with self._defining(lambda db: index.name in sizes.index_names(db[collection.name])):
+            steps.prepare_index(self.writer.proposer, collection, index)
+            super().create_index(collection, index)
 
     def evolve(self, collection: Collection, schema: Schema | None) -> None:
-        steps.prepare_schema(self.writer.proposer, collection, schema)
-        super().evolve(collection, schema)
+        with self._defining(lambda db: db[collection.name].schema == schema):
+            steps.prepare_schema(self.writer.proposer, collection, schema)
+            super().evolve(collection, schema)
         steps.complete_fill(self.writer.proposer, collection)
+
+    def create_collection(self, name: str, *args: Any, **kwargs: Any) -> bool:
+        with self._defining(lambda db: name in db):
+            return super().create_collection(name, *args, **kwargs)
+
+    def _defining(self, exists: Callable[[Any], bool]) -> AbstractContextManager[None]:
+        """Let a program repeat its definitions when it starts, even if the cluster is full."""
+        with suppress(NotFoundError):
+            if self.node.replica.reading(exists):
+                return headroom()
+        return nullcontext()
 
     def mark_unsharded(self, collection: Collection) -> None:
         if self.writer.proposer.supports(capabilities.UNSHARDED_COLLECTIONS):

@@ -15,6 +15,7 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.errors import NotFoundError, QueryError, SchemaError
 from velocity.py.api.backend import CONDITIONS
+from velocity.py.api.collection import Collection
 from velocity.py.api.methods import METHODS
 from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.state.closed import operations_of
@@ -50,7 +51,9 @@ def of_call(
     if row.by_id == "many" and isinstance(first, Sized):
         return RECORD * len(first) if row.removes else of_documents(node, name, len(first))
     if method == "create_index":
-        return _read(node, name, lambda it: _of_index(it, kwargs.get("fields", first)))
+        return _read(
+            node, name, lambda it: 0 if args[3] in index_names(it) else _of_index(it, first)
+        )
     if method == "evolve" and isinstance(first, Schema):
         return _read(node, name, lambda it: _of_schema(it, first))
     return RECORD
@@ -103,6 +106,10 @@ def of_matches(node: Node, name: str, filter: Mapping[str, Any], count: int, kee
 def is_claimable(node: Node, size: int) -> bool:
     """Whether the reserve holds the copy of a job of this size, which its claim stores."""
     return not 0 < node.space.least_reserve < 2 * size
+
+
+def index_names(collection: Collection) -> list[str]:
+    return [each.name for each in collection.indexes]
 
 
 def stored_size(document: Document) -> int:
