@@ -287,11 +287,11 @@ def test_a_change_is_denied_while_a_shard_has_orphans(database, items):
 
 @on_single
 def test_clients_open_a_new_queue_at_once(database):
-    start = threading.Barrier(3, timeout=DEADLINE)
+    start = threading.Barrier(3)
 
     def put(n):
         with database.connect() as db:
-            start.wait()
+            start.wait(DEADLINE)
             db.queue("jobs").put(n, key=str(n))
 
     with ThreadPoolExecutor(3) as pool:
