@@ -216,7 +216,10 @@ class SnapshotTransfer:
         divergence, incoming = self.c.divergence, self.incoming
         if self.installing or not divergence.rebuilding:
             return False
-        return bool(divergence.tickets or incoming is None or incoming.head.get("rebuild"))
+        if divergence.tickets or incoming is None or incoming.head.get("rebuild"):
+            return True
+        # The leader ends an unrequested transfer once the log has caught up.
+        return bool(incoming.head["at"][0] <= self.c.commit_index)
 
     def on_chunk(self, peer: str, m: Message) -> None:
         c = self.c
