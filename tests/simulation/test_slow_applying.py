@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import pairwise
+
 import pytest
 
 from support.cluster.scenarios import Stage
@@ -75,3 +77,35 @@ def test_the_entries_retained_for_a_snapshot_are_bounded(stage):
     leader.compaction.start(keep_max=10)
     stage.go(0.1)
     assert len(leader.log.entries) == 11
+
+
+def test_a_failing_snapshot_is_retried_after_growing_pauses(stage):
+    away, machine = outrun(stage), stage.sites["n1"].machine
+    create, begun = machine.snapshot, []
+
+    def fail_at_first(streamed):
+        begun.append(stage.now)
+        snapshot = create(streamed)
+        snapshot.failed = len(begun) < 4
+        return snapshot
+
+    machine.snapshot = fail_at_first
+    stage.go(6)
+    pauses = [later - earlier for earlier, later in pairwise(begun)]
+    assert len(pauses) == 3 and all(each >= 0.6 * 2**n for n, each in enumerate(pauses))
+    assert away.machine.installed == 1
+
+
+def test_a_transfer_continues_after_a_lost_chunk(stage):
+    away, leader, lost = outrun(stage), stage.sites["n1"].node, []
+    send, first = leader.send, leader.snapshots.number
+
+    def lose_one(peer, message):
+        if message["type"] == "piece" and message["part"] == 1 and not lost:
+            lost.append(message)
+        else:
+            send(peer, message)
+
+    leader.send = lose_one
+    stage.go(1)
+    assert lost and away.machine.installed == 1 and leader.snapshots.number == first + 1
