@@ -8,7 +8,7 @@ import velocity
 from support.cluster.clusters import Cluster
 from support.cluster.deployment import Deployment
 from support.waiting import DEADLINE, eventually
-from velocity import Field, FieldType, SchemaError
+from velocity import FieldType, SchemaError
 
 pytestmark = pytest.mark.slow
 
@@ -53,6 +53,12 @@ def in_transaction(db):
         transaction.update("docs", "d", {"items": ITEMS})
 
 
+def with_default(db):
+    schema = velocity.Schema()
+    schema.add_field("extra", FieldType.ARRAY, default=ITEMS[:5000])
+    db["docs"].evolve(schema)
+
+
 WRITES = {
     "update": lambda db: db["docs"].update("d", {"items": ITEMS}),
     "operator": lambda db: db["docs"].update("d", {"$push": {"items": {"$each": ITEMS}}}),
@@ -60,9 +66,7 @@ WRITES = {
     "filter": lambda db: db["docs"].update_where({"items": []}, {"items": ITEMS}),
     "evaluated": lambda db: db["docs"].update_where({"$expr": True}, {"items": ITEMS}),
     "transaction": in_transaction,
-    "evolve": lambda db: db["docs"].evolve(
-        velocity.Schema([Field("extra", FieldType.ARRAY, default=ITEMS[:4500])])
-    ),
+    "evolve": with_default,
 }
 
 
@@ -75,6 +79,7 @@ def test_all_nodes_reject_a_document_that_fits_only_with_numbered_names(cluster)
         with pytest.raises(SchemaError, match="16 MiB"):
             write(cluster.nodes["n1"])
         assert docs["d"].version == version, name
+    assert docs.schema is None
     assert_agree(cluster)
 
 

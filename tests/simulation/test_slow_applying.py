@@ -92,7 +92,8 @@ def test_a_failing_snapshot_is_retried_after_growing_pauses(stage):
     machine.snapshot = fail_at_first
     stage.go(6)
     pauses = [later - earlier for earlier, later in pairwise(begun)]
-    assert len(pauses) == 3 and all(each >= 0.6 * 2**n for n, each in enumerate(pauses))
+    first = away.node.timing.election_timeout
+    assert len(pauses) == 3 and all(each >= first * 2**n for n, each in enumerate(pauses))
     assert away.machine.installed == 1
 
 

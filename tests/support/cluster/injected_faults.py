@@ -126,6 +126,7 @@ def commit_with_snapshot(parts):
         if m["term"] >= self.c.term:
             heartbeat = {"type": "append_entries", "term": m["term"], "commit_index": m["at"][0]}
             self.c.deliver(peer, heartbeat)
+            self.c.applier.advance()
         SnapshotTransfer.on_chunk(self, peer, m)
 
     parts.snapshots.on_chunk = piece

@@ -8,6 +8,7 @@
 #include "scan/scan.h"
 #include "value/schema.h"
 #include "write/batch_plan.h"
+#include "write/size_limit.h"
 
 #define REPORTED_MAX 5   /* documents listed in a report */
 #define FOUND_MAX 64     /* invalid documents after which a scan stops */
@@ -66,10 +67,16 @@ struct evolve_checker {
 };
 typedef evolve_checker search;
 
-/* VEL_E_SCHEMA: the body violates `next`, or an index would reject its stored form. */
+/* VEL_E_SCHEMA: the body violates `next`, or an index or size_limit.h would reject its stored
+ * form. */
 static vel_status validate(search *s, const vel_record *r, vel_error *error) {
     s->stored.size = 0;
     vel_status status = schema_fit(s->next, r->body, r->body_size, SCHEMA_FILL, &s->stored, error);
+    if (size_limit_applies(s->e) && status == VEL_MISMATCH) {
+        vel_record filled = {.body = s->stored.data, .body_size = (uint32_t)s->stored.size};
+        if (size_limit_check(s->e, s->c, &filled, 1, &(uint64_t){0}, error)) return VEL_E_SCHEMA;
+    }
+    if (size_limit_applies(s->e) && status == VEL_E_TOO_LARGE) return VEL_E_SCHEMA;
     if (status != VEL_MISMATCH) return status;
     status = VEL_OK;
     for (size_t i = 0; i < s->index_count && !status; i++)

@@ -483,13 +483,29 @@ static vel_status fit_plan(const planner *b, size_t i, uint64_t *more) {
     return limits_fit(b->e->scratch.size + i * sizeof *p, *more);
 }
 
+/* Whether the defaults of a schema that is being checked (ddl/evolve.h) may not fit a record. */
+static bool outgrows_next(const planner *b, const vel_collection *c, vel_record r) {
+    vel_buffer filled = {0};
+    vel_error ignored;
+    vel_status status =
+        schema_fit(c->rules->next, r.body, r.body_size, SCHEMA_FILL, &filled, &ignored);
+    r.body = filled.data;
+    r.body_size = (uint32_t)filled.size;
+    if (status == VEL_MISMATCH) status = size_limit_check(b->e, c, &r, 1, &(uint64_t){0}, &ignored);
+    buffer_free(&filled);
+    return status && status != VEL_E_SCHEMA;
+}
+
 static VEL_ONE_COPY vel_status limit_plan(const planner *b, size_t i, size_t count,
                                           uint64_t *total) {
     const write_plan *p = &b->plans[i];
     if (!p->writes) return VEL_OK;
     vel_record r = p->record;
     r.body = planned_body(b, p);
-    return size_limit_check(b->e, b->writes[i].collection, &r, count, total, b->error);
+    const vel_collection *c = b->writes[i].collection;
+    if (!p->deletes && c->rules && c->rules->next && outgrows_next(b, c, r))
+        c->rules->suspects_complete = false;  /* the check starts again, and finds it */
+    return size_limit_check(b->e, c, &r, count, total, b->error);
 }
 
 VEL_INLINE vel_status plan_all(planner *b, batch_index *index, size_t count, int flags) {
