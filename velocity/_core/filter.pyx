@@ -48,6 +48,7 @@ pycodec_init(SchemaError)
 
 cdef int COMMON_DEPTH = 6  # a value may contain itself
 cdef uint32_t SCHEMA_NODES = 1000  # a filter with more leaves further schemas to Python
+cdef size_t SEALED_ATTACHED_MAX = 32768  # bytes of values that are sorted with the GIL held
 cdef object Pattern = re.Pattern
 cdef object _UNCOMPILED = object()  # passed as the spec if the caller compiles the filter
 cdef dict ORDERS = {"$eq": ORDER_EQUAL, "$ne": ORDER_LESS | ORDER_GREATER, "$lt": ORDER_LESS,
@@ -110,6 +111,14 @@ cdef int document_matches(void *context, uint32_t number, const uint8_t *body,
     return bool(filter._predicates[number](body_decode(body, size, filter._names)))
 
 
+cdef void seal(vel_filter *f) noexcept:
+    if f.bytes.size <= SEALED_ATTACHED_MAX:
+        filter_seal(f)
+    else:
+        with nogil:
+            filter_seal(f)
+
+
 def pattern_prefix(pattern):
     """Return the string that all matches of a str or a compiled pattern start with."""
     cdef c_bool is_all
@@ -167,7 +176,7 @@ cdef class Filter:
                 self._field(0, 0, condition, 1)
         except (LocatedError, SchemaError) as error:
             raise QueryError.from_error(error) from None
-        filter_seal(&self.f)
+        seal(&self.f)
         return self
 
     def __dealloc__(self):
@@ -250,7 +259,7 @@ cdef class Filter:
             self._conditions(0, spec, 0)
         except LocatedError as error:
             raise QueryError.from_error(error) from None
-        filter_seal(&self.f)
+        seal(&self.f)
         return 0
 
     cdef int _check(self, vel_status status) except -1:
@@ -505,7 +514,9 @@ cdef class Filter:
         """Compile $in: one node, or an OR of that node and the patterns."""
         cdef uint32_t either = 0, node = 0
         cdef list patterns = []
-        for value in values:
+        cdef size_t at
+        for at, value in enumerate(values):
+            offer_gil_at(at)
             if is_object(value) or isinstance(value, Pattern):
                 found = pattern_in(value)
                 if found is not None:
@@ -514,6 +525,7 @@ cdef class Filter:
             either = parent = self._add(parent, FILTER_OR, 0)
         node = self._add(parent, FILTER_IN, path)
         for at, value in enumerate(values):
+            offer_gil_at(at)
             if patterns and pattern_in(value) is not None:
                 continue
             try:

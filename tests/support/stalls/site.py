@@ -6,6 +6,8 @@ Stalls are in the node's CPU time, so that other work on the machine does not co
 from __future__ import annotations
 
 import json
+import os
+import select
 import shutil
 import sys
 import threading
@@ -24,8 +26,9 @@ from support.stalls import worker
 from support.stalls.cases import CASES
 from support.stalls.dataset import PROBED
 from support.stalls.worker import Stall
-from support.waiting import DEADLINE, attempts
+from support.waiting import DEADLINE
 
+CALL_DEADLINE = 5 * DEADLINE  # some cases take a minute of CPU time
 PROBE_INTERVAL = 0.01  # seconds
 IDLE_CPU = 0.004  # seconds that an idle node uses at most from one probe to the next
 IDLE_PROBES = 3  # in a row, after which a call has left no work in the background
@@ -45,11 +48,15 @@ class Process:
     def __init__(self) -> None:
         command = sys.executable, "-m", worker.__name__
         environment = environment_for(sys.executable)
-        self._program = Program(command, env=environment, stdin=PIPE, stdout=PIPE, text=True)
+        replies, output = os.pipe()
+        self._program = Program(command, env=environment, stdin=PIPE, stdout=output, text=True)
+        self._replies = os.fdopen(replies)
+        os.close(output)
 
     def ask(self, *command: Any) -> Any:
         print(json.dumps(command, default=str), file=self._program.stdin, flush=True)
-        reply = json.loads(self._program.stdout.readline())
+        assert select.select([self._replies], [], [], CALL_DEADLINE)[0], f"{command} has not ended"
+        reply = json.loads(self._replies.readline())
         assert "error" not in reply, reply["error"]
         return reply["result"]
 
@@ -60,6 +67,7 @@ class Process:
     def close(self) -> None:
         self._program.kill()
         self._program.communicate()
+        self._replies.close()
 
 
 class Site:
@@ -126,14 +134,14 @@ class Site:
         """Write to another collection until the call has ended, and the node is idle."""
         probed, never = self._db[PROBED], threading.Event()
         longest, idle, last = 0.0, 0, self._node.cpu()
-        for _ in attempts(lambda: "the node is still busy"):
+        deadline = time.monotonic() + CALL_DEADLINE
+        while idle < IDLE_PROBES:
+            assert time.monotonic() < deadline, "the node is still busy"
             has_ended, start = call.done(), self._node.cpu()
             probed.put("a", {})
             end = self._node.cpu()
             longest = max(longest, end - start)
             idle = idle + 1 if has_ended and end - last < IDLE_CPU else 0
-            if idle == IDLE_PROBES:
-                break
             last = end
             never.wait(PROBE_INTERVAL)
         return longest
