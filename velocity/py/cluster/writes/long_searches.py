@@ -119,8 +119,8 @@ class LongSearches:
         """
         if writes > WRITES_MAX or self._attempts > ATTEMPTS_MAX:
             return
-        for number, name in {each[0][1]: each[0][0] for each in (*searches, *counts)}.items():
-            collection = [name, number]
+        read = [each[0] for each in searches] + [each[0] for each in counts]
+        for collection in {each[1]: each for each in read}.values():
             if not self._is_long(collection, searches, counts):
                 continue
             if (checksum := self._checksum(collection)) is not None:
