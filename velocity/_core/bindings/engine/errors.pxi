@@ -5,7 +5,8 @@ from velocity._core.limits cimport (
     limits_current, limits_fit, raise_stopped, vel_growth,
 )
 from velocity._core.limits cimport (
-    checked_copy, copied_bytes, enter_budget, leave_budget, offer_gil, offer_gil_at,
+    COPIED_ATTACHED_MAX, checked_copy, copied_bytes, enter_budget, leave_budget, offer_gil,
+    offer_gil_at,
 )
 from velocity._core.limits import LongList, budget, checked, within
 

@@ -119,7 +119,13 @@ cdef class Request:
         self.job = NULL
         if self._burst is not None:
             self._burst._replied += len(payload)
-        server_reply_later(self.server.s, job, kind, <const char *>payload, len(payload))
+        cdef const char *data = payload
+        cdef size_t size = len(payload)
+        if size <= <size_t>COPIED_ATTACHED_MAX:
+            server_reply_later(self.server.s, job, kind, data, size)
+        else:
+            with nogil:
+                server_reply_later(self.server.s, job, kind, data, size)
 
     cpdef finish(self):
         cdef vel_job *job = self.job
