@@ -9,16 +9,20 @@ from support.stalls.dataset import EVENTUAL, STRONG
 from support.stalls.runs import CLIENT, EMBEDDED, Run, is_of_queue, method_of, with_fewest_starts
 from velocity.py.api.methods import METHODS
 
+NOT_EVENTUAL = (
+    "batch by filter", "create_index unique", "migrate_types all", "rename_collection",
+    "snapshot find", "snapshot scan",
+)  # fmt: skip
+
 
 def runs_of(name):
     is_sent = name == "load all"  # the method exists only in the protocol
     if not is_sent:
         yield Run(STRONG, EMBEDDED, name)
-    if not METHODS[method_of(name)].atomic and name not in NEED_ATOMIC:
+    if not METHODS[method_of(name)].atomic and name not in NOT_EVENTUAL:
         yield Run(EVENTUAL, CLIENT if is_sent else EMBEDDED, name)
 
 
-NEED_ATOMIC = "batch by filter", "create_index unique"
 RUNS = [run for name in LARGE if not is_of_queue(name) for run in runs_of(name)]
 
 
