@@ -99,6 +99,17 @@ def test_the_role_read_write_suffices_for_key_locks(secure):
         db.drop_collection("stock")
 
 
+def test_the_role_read_suffices_for_strong_reads(secure):
+    with velocity.connect(secure.url(), timeout=TIMEOUT) as db:
+        db.create_collection("accounts", consistency="strong").put("a", {"n": 1})
+        secure.administer("shop", "createUser", "auditor", pwd="x", roles=["read"])
+        with velocity.connect(secure.url("auditor:x@"), timeout=TIMEOUT) as theirs:
+            accounts = theirs["accounts"]
+            assert accounts["a"]["n"] == accounts.count({"n": 1}) == 1 and "b" not in accounts
+            assert theirs.run_transaction(lambda tx: tx.get("accounts", "a"))["n"] == 1
+        db.drop_collection("accounts")
+
+
 def test_tls_and_credentials_come_from_the_url(secure):
     with velocity.connect(secure.url(tls="true"), timeout=TIMEOUT) as db:
         users = db.create_collection("users")

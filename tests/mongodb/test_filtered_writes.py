@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-from types import SimpleNamespace
 
 import pymongo
 import pytest
@@ -11,9 +10,8 @@ import pytest
 import velocity
 from support.interleaving import after
 from support.mongodb import TIMEOUT
-from velocity.py.mongodb import matches
-from velocity.py.mongodb.client import transactions
-from velocity.py.mongodb.writes import commit
+from velocity.py.mongodb.reads.queries import Query
+from velocity.py.mongodb.writes import locking
 
 WAITING = {"state": "waiting"}
 IN_CLIENT = {**WAITING, "n": {"$not": {"$gt": b""}}}  # MongoDB orders bytes differently
@@ -30,41 +28,20 @@ def jobs(db):
     return jobs
 
 
-@pytest.mark.parametrize("call", CALLS)
-def test_conflicts_end_at_the_timeout(jobs, other, monkeypatch, call):
-    theirs, run, rivals = other["jobs"], transactions.run, []
-
-    def always_conflicting(connection, work, seconds):
-        def late(session):
-            jobs._source.documents.find_one({"_id": "a"}, session=session)
-            rivals.append(theirs.update("a", {"$inc": {"n": 1}}))
-            assert len(rivals) < 10
-            return work(session)
-
-        return run(connection, late, seconds)
-
-    monkeypatch.setattr(transactions, "run", always_conflicting)
-    monkeypatch.setattr(matches, "time", SimpleNamespace(monotonic=lambda: len(rivals) * TIMEOUT))
-    with pytest.raises(
-        velocity.ConflictError, match="timeout of .* Nothing was changed.* batch_size"
-    ):
-        CALLS[call](jobs)
-    assert jobs.count(WAITING) == 4
-
-
 @contextlib.contextmanager
 def after_each_search(*actions):
-    """Call the next action after each search. The last one is repeated."""
-    find, searches = matches._search, []
+    """Call the next action after each search without locks. The last one is repeated."""
+    find, searches = Query.find, []
 
-    def interrupted(*args, **kwargs):
-        found = find(*args, **kwargs)
-        assert len(searches) < 10
-        searches.append(actions[min(len(searches), len(actions) - 1)]())
+    def interrupted(query):
+        found = find(query)
+        if query.source.session is None:
+            assert len(searches) < 10
+            searches.append(actions[min(len(searches), len(actions) - 1)]())
         return found
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(matches, "_search", interrupted)
+        patch.setattr(Query, "find", interrupted)
         yield
 
 
@@ -116,24 +93,20 @@ def test_the_matches_are_locked_before_they_are_read(jobs, other):
                 documents.delete_one({"_id": "d"}, session=session)
             session.abort_transaction()
 
-    with after_each_search(increment(other)), after(commit, "lock_documents", write):
+    with after_each_search(increment(other)), after(locking, "lock_documents", write):
         assert jobs.delete_where(IN_CLIENT) == 4
 
 
 def test_a_locked_write_obeys_a_new_unique_index(jobs, other):
     jobs.put_many((id, {**WAITING, "n": 10 * n}) for n, id in enumerate("abcd"))
     jobs.put("z", {"n": 101})
-    new_index = after(
-        jobs._backend.definitions, "current", lambda: other["jobs"].create_index("n", unique=True)
-    )
 
-    def second():
-        stack.enter_context(new_index)
+    def new_index():
+        other["jobs"].create_index("n", unique=True)
 
-    with contextlib.ExitStack() as stack:
-        with after_each_search(increment(other), second, lambda: None):
-            with pytest.raises(velocity.UniqueError):
-                jobs.update_where(IN_CLIENT, {"$inc": {"n": 100}})
+    with after_each_search(increment(other), new_index, lambda: None):
+        with pytest.raises(velocity.UniqueError):
+            jobs.update_where(IN_CLIENT, {"$inc": {"n": 100}})
     assert numbers(jobs) == {"a": 1, "b": 10, "c": 20, "d": 30, "z": 101}
     with after_each_search(increment(other)):
         assert jobs.update_where(IN_CLIENT, {"$inc": {"n": 200}}) == 4

@@ -9,7 +9,6 @@ from support.mongodb import connect_impatiently, new_servers
 from support.queue_kills import Workers
 from support.queues import BRIEF, HOUR
 from support.waiting import eventually
-from velocity.py.api.queue.events import RENEW
 
 
 def test_no_job_is_lost_or_has_its_effects_twice(tmp_path):
@@ -37,13 +36,3 @@ def test_a_job_that_an_open_transaction_blocks_delays_no_other(db, url):
         assert claimed.body == "free" and queue.jobs[blocked]["state"] == "held"
         session.abort_transaction()
     assert queue.claim().id == blocked
-
-
-def test_renewals_leave_a_job_unchanged_for_a_slow_commit(db):
-    queue = db.queue("jobs", lease=HOUR)
-    id, store = queue.put("a"), queue._state.store
-    job = queue.claim(renew=False)
-    store.defer_renewals([queue.jobs[id]], HOUR)
-    version = queue.jobs[id].version
-    assert store.change_leases(RENEW, [[id, job._token, job._length]], 0) == [True]
-    assert queue.jobs[id].version == version and job.done()

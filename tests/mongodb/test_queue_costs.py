@@ -148,7 +148,7 @@ def test_leases_are_renewed_together_without_their_bodies(db):
     assert max(seen.sizes) < len(LARGE)
 
 
-def test_a_lock_makes_no_linearizable_read(db):
-    with exchanged() as seen, db.lock("report"):
+def test_acquiring_a_lock_commits_no_transaction(db):
+    with db.lock("report"), exchanged() as seen:
         assert not db.lock("report").acquire(0)
-    assert "snapshot" in seen.concerns and "linearizable" not in seen.concerns
+    assert "findAndModify" in seen.names and "commitTransaction" not in seen.names

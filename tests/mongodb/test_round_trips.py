@@ -89,8 +89,6 @@ def swap(users, *args, **kwargs):
 
 
 CALLS = {
-    "get": (lambda c: c.get("a")["n"], 1),
-    "get of a missing id": (lambda c: c.get("new"), None),
     "put": (lambda c: c.put("a", {"n": 2, "at": AT, "a.b": {"$c": [1]}}), 2),
     "put of a new id": (lambda c: c.put("new", {"n": 2}, ttl=3600), 1),
     "insert": (lambda c: c.insert("new", {"n": 2}), 1),
@@ -116,10 +114,25 @@ def test_a_call_takes_one_round_trip(users, name):
     assert len(commands) == 1, commands
 
 
+@pytest.mark.parametrize("id", ["a", "new"])
+def test_get_takes_one_round_trip_and_a_strong_one_also_a_commit(users, id):
+    with RECORDER.recording() as commands:
+        assert bool(users.get(id)) == (id == "a")
+    assert commands == (["find", "commitTransaction"] if users.name == "strong" else ["find"])
+
+
+def test_the_read_of_a_transaction_needs_no_commit(db, users):
+    with db.transaction() as tx, RECORDER.recording() as commands:
+        assert tx.get(users.name, "a")["n"] == 1
+    assert set(commands) == {"find"}
+
+
 def test_get_many_first_learns_the_time_of_its_shards(users):
+    users.get_many(["a", "new"])  # the first strong query asks for the members of the shards
     with RECORDER.recording() as commands:
         assert [bool(each) for each in users.get_many(["a", "new"])] == [True, False]
-    assert commands == ["count", "find"]
+    first = ["find", "commitTransaction"] if users.name == "strong" else ["count"]
+    assert commands == [*first, "find"]
 
 
 def test_a_deletion_takes_three_round_trips(users):

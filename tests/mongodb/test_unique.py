@@ -106,7 +106,7 @@ def test_a_value_that_moves_between_documents_while_a_batch_reads_them_is_no_dup
     def move():
         other["users"].put_many([("a", {"mail": "z"}), ("b", {"mail": "x"})])
 
-    with after(Source, "read_one", move):
+    with after(Source, "_read_one", move):
         assert db["users"].delete_many(["a", "b"]) == 2
     assert holders(db["users"]) == []
 

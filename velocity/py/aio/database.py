@@ -587,10 +587,10 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         """Await a function in a transaction, with retries. See `VelocityDB.run_transaction`."""
         retries = Retries(max_attempts, timeout)
         while True:
-            if (reader := retries.reader) is None:
+            if (prepared := retries.prepared) is None:
                 tx = self.transaction()
-            else:  # its first read opens the snapshot, which may wait
-                tx = AsyncTransaction(reader, Runner(self._runner))
+            else:  # its reads may wait for a snapshot or a lock
+                tx = AsyncTransaction(prepared, Runner(self._runner))
             try:
                 async with tx:
                     try:
@@ -602,8 +602,8 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
                 if (delay := retries.delay(tx._sync)) is None:
                     raise
             finally:
-                if reader is not None:
-                    await asyncio.shield(self._runner.wait(reader._release))
+                if prepared is not None:
+                    await asyncio.shield(self._runner.wait(prepared._release))
             await asyncio.sleep(delay)
 
     async def queue(

@@ -54,6 +54,8 @@ class Attempts(LockHolder):
 
     __slots__ = ("_call", "_cause", "_collections", "_count", "_lease", "_most")
 
+    _unlocked_max = OPTIMISTIC_MAX
+
     def __init__(
         self,
         call: str,
@@ -77,11 +79,14 @@ class Attempts(LockHolder):
                 "Nothing was changed",
                 remedy="Retry the call",
             )
-        if failed > OPTIMISTIC_MAX:
-            time.sleep(backoff(failed - OPTIMISTIC_MAX - 1))
-        elif failed == OPTIMISTIC_MAX:
+        if failed == self._unlocked_max:
             self.escalate()
+        elif failed > OPTIMISTIC_MAX:
+            time.sleep(backoff(failed - OPTIMISTIC_MAX - 1))
         return True
+
+    def note_conflict(self, id: str) -> None:
+        """Record the document whose change has failed an attempt. A subclass may escalate."""
 
     def escalate(self) -> None:
         """Take the lock now, if there is one, and hold it until the `with` block ends."""

@@ -24,6 +24,7 @@ from velocity.py.runtime.deferred import import_module
 if TYPE_CHECKING:
     from velocity.py.api.cluster import Cluster
     from velocity.py.api.collection import Collection
+    from velocity.py.api.locking_transaction import ReadLock
     from velocity.py.api.watch import Watch
     from velocity.py.backup.create import BackupReport
     from velocity.py.records.change_event import ChangeEvent
@@ -558,6 +559,10 @@ class Backend(Protocol):
             collections: Handles that this backend returned from `collection`.
             seconds: The time after which other writers may ignore the lock. None means no limit.
         """
+        return None
+
+    def _read_lock(self, seconds: float | None) -> ReadLock | None:
+        """Return a lock on single documents, which ends after `seconds`, if the backend has one."""
         return None
 
     def intercept(self, call: Call) -> Any:

@@ -1547,9 +1547,13 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         """Set fields as maintenance, if the document matches. Return whether it does."""
         return bool(self.update_where({**filter, ID: id}, fields))
 
+    def _get_for_write(self, id: str) -> Document | None:
+        """Like `get`, but the caller must validate a document with a write."""
+        return self.get(id)
+
     def _first_match(self, filter: Filter, sort: SortOrder) -> Document | None:
         """Return the document that a claim writes."""
-        return self._unpinned().find_one(filter, sort)
+        return self._tentative().find_one(filter, sort)
 
     def _candidate_ids(self, filter: Mapping[str, Any]) -> Iterator[str]:
         """Yield the id of every document that matches until the end, possibly with duplicates and

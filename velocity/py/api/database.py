@@ -577,8 +577,8 @@ class VelocityDB:
 
         retries = Retries(max_attempts, timeout)
         while True:
-            reader = retries.reader
-            tx = reader or self.transaction()
+            prepared = retries.prepared
+            tx = prepared or self.transaction()
             try:
                 with tx:
                     try:
@@ -590,8 +590,8 @@ class VelocityDB:
                 if (delay := retries.delay(tx)) is None:
                     raise
             finally:
-                if reader is not None:
-                    reader._release()
+                if prepared is not None:
+                    prepared._release()
             time.sleep(delay)
 
     @intercepted

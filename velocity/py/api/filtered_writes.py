@@ -24,7 +24,7 @@ from velocity._core.errors import (
 )
 from velocity._core.foreign import TimeToLive, plain
 from velocity._core.limits import checked
-from velocity.py.api.attempts import OPTIMISTIC_MAX, Attempts
+from velocity.py.api.attempts import OPTIMISTIC_MAX
 from velocity.py.api.backend import IF_PRESENT, Op, OpKind
 from velocity.py.api.outcomes import finishing
 from velocity.py.language.arguments import checked_count, checked_update
@@ -186,11 +186,10 @@ def apply_operators(
     operators: Any,
     ttl: TimeToLive | None,
     array_filters: Any,
-    after_conflict: Callable[[], None] = lambda: None,
 ) -> int:
     """Collection.update with operators or a pipeline."""
     update = CompiledUpdate(collection, operators, None, array_filters)
-    return update_document(collection, id, update, ttl, after_conflict)
+    return update_document(collection, id, update, ttl)
 
 
 def update_document(
@@ -198,14 +197,12 @@ def update_document(
     id: str,
     update: CompiledUpdate,
     ttl: TimeToLive | None,
-    after_conflict: Callable[[], None] = lambda: None,
 ) -> int:
     """Update one document, and return its new version."""
     with collection._attempts("update", update.lease) as attempts:
-        while attempts.begin() and (document := collection.get(id)) is not None:
+        while attempts.begin() and (document := collection._get_for_write(id)) is not None:
             if (written := update.apply(document, ttl)) is not None:
                 return written.version
-            after_conflict()
     update.change()  # an invalid update is reported first
     raise collection._not_found(id)
 
@@ -219,12 +216,10 @@ def claim(
     return_new: bool,
     ttl: TimeToLive | None = None,
     array_filters: Sequence[Mapping[str, Any]] | None = None,
-    after_conflict: Callable[[], None] = lambda: None,
 ) -> Document | None:
-    """Collection.find_one_and_update. `after_conflict` is called when a match has changed before
-    its write, and may raise."""
+    """Collection.find_one_and_update."""
     update = CompiledUpdate(collection, changes, collection._plain_filter(filter), array_filters)
-    return update_first(collection, update, sort, upsert, return_new, ttl, after_conflict)
+    return update_first(collection, update, sort, upsert, return_new, ttl)
 
 
 def update_first(
@@ -234,17 +229,16 @@ def update_first(
     upsert: bool,
     return_new: bool,
     ttl: TimeToLive | None,
-    after_conflict: Callable[[], None] = lambda: None,
 ) -> Document | None:
     """Like `claim`, for an update that has the filter."""
     filter = update.given[1] or {}
     inserts = 0
-    with Attempts("find_one_and_update", [collection], lease=update.lease) as attempts:
+    with collection._race("find_one_and_update", update.lease) as attempts:
         while attempts.begin():
             if (old := collection._first_match(filter, sort)) is not None:
                 if (written := update.apply(old, ttl)) is not None:
                     return written if return_new else old
-                after_conflict()
+                attempts.note_conflict(old.id)
                 continue
             update.change()  # an invalid update is reported even without a match
             if not upsert:
@@ -269,7 +263,7 @@ def take(
 ) -> Any:
     """Collection.find_one_and_delete. `find` selects the document in place of a query."""
     lease = APPLICATION_LEASE if before_write else None
-    with Attempts("find_one_and_delete", [collection], lease=lease) as attempts:
+    with collection._race("find_one_and_delete", lease) as attempts:
         while attempts.begin():
             document = find(collection) if find else collection._first_match(filter, sort)
             if document is None:
@@ -277,6 +271,7 @@ def take(
             result = before_write(document) if before_write else document
             if delete_if_unchanged(collection, document):
                 return result
+            attempts.note_conflict(document.id)
 
 
 def update_where(

@@ -100,6 +100,11 @@ class ProxyCollection(CollectionHandle):
     def __bool__(self) -> bool:
         return bool(self._around(Call(METHODS["__len__"], self._inner, (), {}, bool)))
 
+    def _tentative(self) -> Collection:
+        inner = self._inner._tentative()
+        is_wrapped = inner is not self._inner and type(self) is ProxyCollection
+        return ProxyCollection(inner, self._around) if is_wrapped else self
+
     def _estimated_count(self) -> int:
         estimate = type(self._inner)._estimated_count
         return int(self._around(Call(METHODS["__len__"], self._inner, (), {}, estimate)))

@@ -95,6 +95,10 @@ class Handle(PymongoRemedies, ABC):
         """Return the retry loop of a call that writes to this collection."""
         return Attempts(call, [cast("Collection", self)], lease=lease)
 
+    def _race(self, call: str, lease: float | None = None) -> Attempts:
+        """Like `_attempts`, for a call that competes with others for the first match."""
+        return Attempts(call, [cast("Collection", self)], lease=lease)
+
     _validates_searches = False  # whether a conflict of a search is final, without `_revalidate`
 
     def _revalidate(self, ops: Sequence[Op]) -> list[int]:
@@ -186,6 +190,10 @@ class QueryExecutor(Handle):
         """Return a handle for a caller that validates its reads, or uses each document alone. It
         does without one state where that is expensive."""
         return cast("Collection", self)
+
+    def _tentative(self) -> Collection:
+        """Like `_unpinned`, for reads that a write validates. They may be outdated or undone."""
+        return self._unpinned()
 
     def _projector(
         self, fields: Any, filter: Mapping[str, Any]

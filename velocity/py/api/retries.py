@@ -8,7 +8,9 @@ from datetime import timedelta
 from typing import TypeVar
 
 from velocity._core.errors import ConfigError, ConflictError, VelocityError
-from velocity.py.api.attempts import backoff
+from velocity.py.api.attempts import OPTIMISTIC_MAX, backoff
+from velocity.py.api.filtered_writes import APPLICATION_LEASE
+from velocity.py.api.locking_transaction import LockingTransaction, ReadLock
 from velocity.py.api.methods import Timeout
 from velocity.py.api.snapshot_transaction import SnapshotTransaction
 from velocity.py.api.transaction import Transaction
@@ -43,7 +45,9 @@ class Retries:
         self._max_attempts, self._attempts = max_attempts, 0
         self._is_repeatable = True
         self._discarded_writes = self._has_tried_snapshot = False
-        self.reader: SnapshotTransaction | None = None  # the next attempt, if it is on a snapshot
+        self._lock: ReadLock | None = None
+        # The next attempt, unless it is an ordinary transaction.
+        self.prepared: SnapshotTransaction | LockingTransaction | None = None
 
     def function_failed(self, tx: Transaction) -> None:
         """Raise ConflictError if the function may have failed because its reads were outdated."""
@@ -65,12 +69,18 @@ class Retries:
             return None
         has_written, self._discarded_writes = self._discarded_writes or tx._has_writes(), False
         uses_snapshot = not has_written and tx._db.capabilities.snapshots
-        self.reader = SnapshotTransaction(tx._db) if uses_snapshot else None
         delay = self.next_delay()
+        self.prepared = SnapshotTransaction(tx._db) if uses_snapshot else self._locking(tx)
         if not uses_snapshot or self._has_tried_snapshot or self._attempts == self._max_attempts:
             return delay
         self._has_tried_snapshot = True
         return 0  # even after the deadline, or a reader that outlasts it would never finish
+
+    def _locking(self, failed: Transaction) -> LockingTransaction | None:
+        if self._attempts < OPTIMISTIC_MAX:
+            return None
+        self._lock = self._lock or failed._db._backend._read_lock(APPLICATION_LEASE)
+        return None if self._lock is None else LockingTransaction(failed, self._lock)
 
     def next_delay(self) -> float | None:
         """Count a failed attempt. Return the seconds until the next, or None if it was the last."""

@@ -85,7 +85,7 @@ def _check_documents(ops: Sequence[Op]) -> None:
         if op[5] is not None:
             groups.setdefault(id(op[1]), []).append(op)
     for group in groups.values():
-        collection = group[0][1]._unpinned()
+        collection = group[0][1]._tentative()
         documents = collection._backend.read(collection, [op[2] or "" for op in group])
         for (kind, _, name, _, _, expected), document in zip(group, documents):
             absent = expected if kind.endswith("_if_present") else 0

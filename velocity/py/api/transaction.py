@@ -726,7 +726,7 @@ class Transaction:
     # All reads of stored documents use the next four methods, which SnapshotTransaction overrides.
 
     def _read_by_id(self, collection: str, read: Callable[[Collection], T]) -> T:
-        return read(self._db.collection(collection))
+        return read(self._db.collection(collection)._tentative())
 
     def _query(self, handle: Collection, read: Callable[[Collection], T]) -> T:
         return read(self._db._traced(handle))
@@ -758,7 +758,7 @@ class Transaction:
         written = self._written.get(collection, ())
         unwritten = (id for id in checked(ids) if id not in written)
         if new := [id for id in unwritten if (collection, id) not in self._read]:
-            found = self._read_by_id(collection, lambda c: c._unpinned().get_many(new))
+            found = self._read_by_id(collection, lambda c: c.get_many(new))
             for id, document in checked(zip(new, found)):
                 self._read[collection, id] = document
 

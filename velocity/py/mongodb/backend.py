@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, nullcontext, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from functools import partial
 from typing import Any, cast
 
@@ -29,6 +29,7 @@ from velocity.py.mongodb.definitions.catalog import Catalog
 from velocity.py.mongodb.definitions.positions import giving_way
 from velocity.py.mongodb.handle import MongoCollection
 from velocity.py.mongodb.jobs.job import MongoJob
+from velocity.py.mongodb.layout import Stored
 from velocity.py.mongodb.maintenance import unsealed
 from velocity.py.mongodb.querying import QueryingCollection
 from velocity.py.mongodb.reads.cursors import repeating
@@ -38,7 +39,8 @@ from velocity.py.mongodb.reads.source import Source
 from velocity.py.mongodb.scans import MongoScan
 from velocity.py.mongodb.snapshot import MongoSnapshot, MongoSnapshotCollection
 from velocity.py.mongodb.streams.watch import Watches
-from velocity.py.mongodb.writes import commit, holders
+from velocity.py.mongodb.writes import commit, holders, locking
+from velocity.py.mongodb.writes.locking import DocumentLock
 from velocity.py.mongodb.writes.rules import RulesCache
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.enums import Consistency
@@ -47,6 +49,7 @@ from velocity.py.storage import writes
 from velocity.py.storage.backend import StorageBackend
 from velocity.py.storage.leases import State
 from velocity.py.storage.primitives import CatalogEntry, Change, Record
+from velocity.py.storage.reads import live
 
 
 class MongoBackend(StorageBackend):
@@ -197,16 +200,20 @@ class MongoBackend(StorageBackend):
         for id in ids:
             Document(id, {})  # raises SchemaError for an invalid id
         if len(distinct := list(dict.fromkeys(ids))) > 1:
-            source = handle._pinned()._source
+            source = handle._pinned_for({})._source
+
+        def read(source: Source) -> list[Record]:
             source.catch_up({"$in": distinct})
-        records = repeating(partial(source.read_live, distinct))
+            return repeating(partial(source.read_live, distinct))
+
+        records = locking.read(source, distinct, read) if handle._state is None else read(source)
         found = {record.id: record for record in records}
         documents = iter(make_documents([found[id] for id in ids if id in found]))
         return [next(documents) if id in found else None for id in ids]
 
     def read_records(self, number: int, ids: Sequence[str]) -> Iterable[Record]:
         with suppress(NotFoundError):
-            return self.source(number).read(ids)
+            return locking.read(self.source(number), ids, lambda source: source.read(ids))
         return []
 
     def scan_records(
@@ -294,18 +301,28 @@ class MongoBackend(StorageBackend):
         if not all(change._is_for(source.definition.entry) for source, change in parts):
             return False
         puts = ((source.definition, put.fields) for source, change in parts for put in change.puts)
-        write = partial(commit.commit, self._stages, parts, searches)
+        lock = next(filter(None, (locking.current(source) for source, _ in parts)), None)
+        write = partial(commit.commit, self._stages, parts, searches, lock)
         return giving_way(self.connection, write, puts)
 
     def _touched(self, number: int, ids: Sequence[str], batch: Sequence[Op]) -> dict[str, Record]:
-        """Deletions and conditions depend only on the fields of unique indexes."""
-        if any(op[3] is not None and op[1]._number == number for op in batch):
-            return super()._touched(number, ids, batch)
-        source, projection = self.source(number), Projection(())
-        for index in source.definition.unique_indexes.values():
-            projection.require(path_of(path)[:1] for path, _ in index.fields)
-            projection.require(filter_paths(index.where or {}))
-        return {record.id: record for record in source.read(ids, projection.stored)}
+        """The commit validates the records. An error has none, so it must not rest on a record that
+        a failover can undo."""
+        source, ops = self.source(number), [op for op in batch if op[1]._number == number]
+        projection = _projection_for(source, ops)
+
+        def read(source: Source) -> dict[str, Record]:
+            return {record.id: record for record in source.read(ids, projection)}
+
+        unconditional = _unconditional(ops)
+        if len(ids) > 1 and unconditional and locking.current(source) is None:
+            return read(source)
+        stored = locking.read(source._replace(is_tentative=True), ids, read)
+        if len(ids) == 1 and unconditional and source.definition.is_strong:
+            exists = bool(live(stored.values()))
+            if any(_may_fail(op, exists) for op in ops):
+                return read(source)
+        return stored
 
     def _holders(
         self, number: int, stored: Mapping[str, Record], batch: Sequence[Op]
@@ -321,8 +338,49 @@ class MongoBackend(StorageBackend):
 
     def lock_collections(
         self, collections: Sequence[Collection], seconds: float | None = None
-    ) -> None:
+    ) -> AbstractContextManager[object]:
+        """Return a lock on the documents that this thread then reads in these collections."""
+        return locking.holding(self._read_lock(seconds), {each._number: () for each in collections})
+
+    def _read_lock(self, seconds: float | None) -> DocumentLock:
+        return DocumentLock(self.connection, self.source, seconds)
+
+    @contextmanager
+    def _batch_lock(self, batch: Sequence[Op]) -> Iterator[None]:
+        """A document with a condition needs no lock, because its change fails the batch anyway."""
+        with locking.holding(self._read_lock(None), _unconditional(batch)) as lock:
+            if any(kind in SEARCH_CONDITIONS for kind, *_ in batch):
+                lock.require_snapshot()
+            yield
+
+
+def _unconditional(ops: Sequence[Op]) -> dict[int, set[str]]:
+    """Return the ids whose timestamps no operation requires, by the number of their collection."""
+    conditional = {(op[1]._number, op[2]) for op in ops if op[5] is not None}
+    ids: dict[int, set[str]] = {}
+    for _, collection, id, *_ in ops:
+        if id is not None and (collection._number, id) not in conditional:
+            ids.setdefault(collection._number, set()).add(id)
+    return ids
+
+
+def _may_fail(op: Op, exists: bool) -> bool:
+    """Whether an operation is rejected because its document exists, or because it does not."""
+    kind, _, _, fields, *_ = op
+    if kind == "insert":
+        return exists
+    return not exists and fields is not None and kind != "put"
+
+
+def _projection_for(source: Source, ops: Sequence[Op]) -> Stored | None:
+    """Deletions and conditions depend only on the fields of unique indexes."""
+    if any(op[3] is not None for op in ops):
         return None
+    projection = Projection(())
+    for index in source.definition.unique_indexes.values():
+        projection.require(path_of(path)[:1] for path, _ in index.fields)
+        projection.require(filter_paths(index.where or {}))
+    return projection.stored
 
 
 def _handle(collection: Collection) -> QueryingCollection:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 from functools import partial
+from itertools import chain, repeat
 from typing import Any, TypeVar
 
 from velocity._core.document import Document
@@ -31,22 +31,14 @@ from velocity.py.mongodb.client.errors import (
 from velocity.py.mongodb.querying import QueryingCollection
 from velocity.py.mongodb.queue.store import MongoJobStore
 from velocity.py.mongodb.reads.projections import Projection
-from velocity.py.mongodb.writes import claims, clearing
+from velocity.py.mongodb.writes import claims, clearing, locking
 from velocity.py.mongodb.writes.edits import CONVERSION_FAILED, Unsuitable
 from velocity.py.mongodb.writes.filtered import ShardWrite
-from velocity.py.mongodb.writes.rules import Rules
+from velocity.py.mongodb.writes.races import LostError, PausingRace, Race
 from velocity.py.mongodb.writes.single import SingleWrites
 from velocity.py.records.results import CASRequest
 
 T = TypeVar("T")
-
-
-class _OutdatedError(Exception):
-    """The reason for which a call took the general path may no longer hold."""
-
-
-def _start_over() -> None:
-    raise _OutdatedError
 
 
 class MongoCollection(QueryingCollection):
@@ -61,11 +53,19 @@ class MongoCollection(QueryingCollection):
 
     def _observed(self) -> tuple[Collection, Any]:
         handle = MongoCollection(self._backend, self._source.definition.entry)
-        handle._searches, handle._is_unpinned = [], True
+        handle._searches, handle._is_unpinned, handle._is_tentative = [], True, True
         return handle, handle._searches
 
     def _upsert_lock(self) -> None:
         return None
+
+    def _race(self, call: str, lease: float | None = None) -> Race:
+        return Race(call, self, lease)
+
+    def _get_for_write(self, id: str) -> Document | None:
+        document = self._tentative().get(id)
+        is_unconfirmed = document is None and self._source.definition.is_strong
+        return self.get(id) if is_unconfirmed else document
 
     def _job_store(self) -> JobStore:
         return MongoJobStore(self)
@@ -77,12 +77,12 @@ class MongoCollection(QueryingCollection):
     ) -> T:
         """Try a direct write. If it declines or fails without effect, take the general path.
 
-        If `id` is a string, no other document is written.
+        Only that path writes under a lock. If `id` is a string, no other document is written.
         """
         source = self._source.writable()
         rules = self._backend.rules.get(source.definition)
         try:
-            if not rules.is_pending:
+            if not rules.is_pending and locking.current(source) is None:
                 result = direct(SingleWrites(source, rules))
                 id = result.id if isinstance(result, Document) else id
                 return result
@@ -94,26 +94,6 @@ class MongoCollection(QueryingCollection):
         finally:
             self._backend.invalidate_scans(self._number, [id] if isinstance(id, str) else None)
         return general()
-
-    def _update_one(
-        self, direct: Callable[[SingleWrites], T], general: Callable[..., T], id: Any = None
-    ) -> T:
-        """Like `_either`, but start over after a conflict if the definition has changed.
-
-        The general path reads first, so rivals that have returned to direct writes would starve it.
-        """
-        attempts = Attempts("the update")
-        while attempts.begin():
-            check = partial(self._require_rules, self._rules())
-            with suppress(_OutdatedError):
-                return self._either(direct, partial(general, after_conflict=check), id)
-
-    def _rules(self) -> Rules:
-        return self._backend.rules.get(self._source.definition)
-
-    def _require_rules(self, rules: Rules) -> None:
-        if self._rules() is not rules:
-            _start_over()
 
     def _write_one(
         self, kind: OpKind, id: str, fields: Any, ttl: TimeToLive | None, consistency: Level
@@ -129,7 +109,7 @@ class MongoCollection(QueryingCollection):
         self, id: str, operators: Any, ttl: TimeToLive | None, array_filters: Any
     ) -> int:
         arguments = id, self._reusable(operators), ttl, self._reusable(array_filters)
-        return self._update_one(
+        return self._either(
             lambda writes: writes.apply_operators(*arguments),
             partial(filtered_writes.apply_operators, self, *arguments),
             id,
@@ -211,31 +191,39 @@ class MongoCollection(QueryingCollection):
         *,
         returned: dict[str, bool] | None = None,
     ) -> Document | None:
-        filter, must_insert = self._plain_filter(filter), False
+        filter, candidates = self._plain_filter(filter), chain([1], repeat(claims.CANDIDATES))
         changes, array_filters = self._reusable(changes), self._reusable(array_filters)
 
         def direct(writes: SingleWrites) -> Document | None:
-            nonlocal must_insert
-            must_insert = False
             writes = SingleWrites(writes.source, writes.rules, not return_new, returned)
-            claimed = claims.claim(writes, filter, sort_of(sort), changes, ttl, array_filters)
-            if must_insert := claimed is None and upsert:
+            order, most = sort_of(sort), next(candidates)
+            claimed = claims.claim(writes, filter, order, changes, ttl, array_filters, most)
+            if claimed is None and upsert:
                 raise Unsuitable
             return claimed
 
-        def general(after_conflict: Callable[[], None]) -> Any:
-            arguments = filter, changes, sort, upsert, return_new, ttl, array_filters
-            check = _start_over if must_insert else after_conflict  # a rival has inserted a match
-            return filtered_writes.claim(self, *arguments, after_conflict=check)
+        arguments = filter, changes, sort, upsert, return_new, ttl, array_filters
+        general = partial(filtered_writes.claim, self, *arguments)
+        return self._compete(self._race("find_one_and_update"), direct, general)
 
-        return self._update_one(direct, general)
+    def _compete(
+        self, race: Attempts, direct: Callable[[SingleWrites], T], general: Callable[[], T]
+    ) -> T:
+        """Like `_either`, for a direct write that can raise LostError."""
+        with race:
+            while race.begin():
+                try:
+                    return self._either(direct, general)
+                except LostError as lost:
+                    race.note_conflict(*lost.args)
 
     def _take(self, filter: Mapping[str, Any], sort: Any) -> Document | None:
         return self._take_for(None, filter, sort)
 
     def _take_for(self, fields: Any, filter: Mapping[str, Any], sort: Any) -> Document | None:
         projection = Projection.of_fields(fields, {}, self._native_types)
-        return self._either(
+        return self._compete(
+            PausingRace("find_one_and_delete", self),
             lambda writes: claims.take(writes, filter, sort_of(sort), projection),
             lambda: filtered_writes.take(self, filter, sort),
         )

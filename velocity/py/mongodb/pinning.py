@@ -25,11 +25,14 @@ class PinningCollection(StorageCollection):
     _backend: MongoBackend
     _state: ReadState | None = None  # None reads live data
     _is_unpinned = False  # whether its calls do without a state
+    _is_tentative = False  # see `Source`
 
     @property
     def _source(self) -> Source:
         source = self._backend.source_of(self)
-        return source if self._state is None else source._replace(state=self._state)
+        if self._state is None and not self._is_tentative:
+            return source
+        return source._replace(state=self._state, is_tentative=self._is_tentative)
 
     def _current_source(self) -> Source:
         """Like `_source`, but reads the definition."""
@@ -44,6 +47,11 @@ class PinningCollection(StorageCollection):
     def _unpinned(self) -> Self:
         handle = self._in(self._state)
         handle._is_unpinned = True
+        return handle
+
+    def _tentative(self) -> Self:
+        handle = self._unpinned()
+        handle._is_tentative = self._state is None
         return handle
 
     def _one_state(

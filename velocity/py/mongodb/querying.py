@@ -27,6 +27,8 @@ from velocity.py.mongodb.reads.projections import Projection
 from velocity.py.mongodb.reads.queries import Query
 from velocity.py.mongodb.reads.searches import Count, Find, Ids, Searches
 from velocity.py.mongodb.reads.source import METADATA
+from velocity.py.mongodb.reads.states import ReadState
+from velocity.py.mongodb.writes import locking
 from velocity.py.storage.primitives import Record
 from velocity.py.storage.reads import is_id
 from velocity.py.values.equality import copied
@@ -46,7 +48,17 @@ class QueryingCollection(AggregatingCollection):
 
     def _pinned_for(self, filter: Mapping[str, Any]) -> QueryingCollection:
         """One document needs no snapshot, for which an idle shard can take 0.1 s."""
-        return self if isinstance(filter.get(ID), str) else self._pinned()
+        handle = self._pinned_if_strong()
+        return handle if isinstance(filter.get(ID), str) else handle._pinned()
+
+    def _pinned_if_strong(self) -> QueryingCollection:
+        """A strong query always reads a snapshot. With a state, `Source.catch_up` can keep it from
+        waiting for a journal. A write's own search does without those round trips."""
+        is_for_write = self._is_tentative and self._searches is None
+        if is_for_write or self._state is not None or not self._backend.connection.is_sharded:
+            return self
+        is_strong = self._source.definition.is_strong
+        return self._in(ReadState(self._backend.definitions)) if is_strong else self
 
     def __bool__(self) -> bool:
         return any(self._backend.scan(self, b"", None, limit=1, ids=True))
@@ -77,8 +89,9 @@ class QueryingCollection(AggregatingCollection):
 
     def _counted(self, query: Query, count: Callable[[Query], int]) -> int:
         began, filter = time.monotonic(), query.filter
-        if not query.filters_by_fields:
-            query.catch_up()
+        query.catch_up(may_lag=query.filters_by_fields)
+        if query.source.is_tentative and (lock := locking.current(query.source)):
+            count = lock.count
         subject = Subject(self.name, "count", filter)
         total = self._backend.admin.excess.measure(subject, lambda: count(query))
         if self._searches is not None:
@@ -107,14 +120,18 @@ class QueryingCollection(AggregatingCollection):
         fields: Any = None,
     ) -> list[Document]:
         began, query = time.monotonic(), self._query(fields, filter, order, skip, limit)
-        if not query.filters_by_fields:  # the usual search takes one round trip, and can lag
-            query.catch_up()
+        query.catch_up(may_lag=query.filters_by_fields)  # the usual search takes one round trip
         subject = Subject(self.name, "find", filter, list(order) or None)
-        records = self._backend.admin.excess.measure(subject, query.find)
+        records = self._backend.admin.excess.measure(subject, lambda: self._found(query))
         if self._searches is not None:
             seconds = time.monotonic() - began
             self._searches.append(Find(filter, order, skip, limit, records, seconds))
         return make_documents(records)
+
+    def _found(self, query: Query) -> list[Record]:
+        if self._is_tentative and (lock := locking.current(query.source)):
+            return lock.find(query, is_repeated=self._searches is not None)
+        return query.find()
 
     def _ids(self) -> list[str]:
         if self._searches is None:

@@ -11,12 +11,12 @@ from velocity.py.storage.reads import StorageScan
 
 if TYPE_CHECKING:
     from velocity.py.mongodb.backend import MongoBackend
-    from velocity.py.mongodb.pinning import PinningCollection
+    from velocity.py.mongodb.querying import QueryingCollection
 
 
 class MongoScan(StorageScan):
     _backend: MongoBackend
-    _collection: PinningCollection
+    _collection: QueryingCollection
 
     def _records(self, size: int) -> list[Record]:
         patience = Patience(self._backend.connection, has_begun=self._taken > 0)
@@ -31,7 +31,8 @@ class MongoScan(StorageScan):
         return state.now() < self._expires
 
     def _page_of(self, size: int) -> list[Record]:
-        source = self._collection._source
+        source = self._collection._pinned_if_strong()._source
+        source.catch_up(may_lag=True)
         page = source.page(self._low, self._high, self._reverse, size, ids=self._ids)
         if not page:
             self._backend.entry_of(self._collection)  # raises NotFoundError if it was dropped

@@ -595,6 +595,10 @@ class StorageBackend(Storage, Backend):
     ) -> None:
         """Called with each page that a scan fetches from the start of a range."""
 
+    def _batch_lock(self, batch: Sequence[Op]) -> AbstractContextManager[object]:
+        """Return the lock under which a batch is repeated after a conflict."""
+        return self.write_lock()
+
     def _touched(self, number: int, ids: Sequence[str], batch: Sequence[Op]) -> dict[str, Record]:
         """Return the records of a batch in one collection, with the fields that it depends on."""
         return reads.records_by_id(self, number, ids)

@@ -51,7 +51,7 @@ def apply(
                 break
             waits = attempt or any(op[1]._number == backend._migrating for op in batch)
             try:
-                with backend.write_lock() if waits else nullcontext():
+                with backend._batch_lock(batch) if waits else nullcontext():
                     evaluated = _evaluate(backend, stage, batch)
                     if evaluated is not None and commit(evaluated[1]):
                         return evaluated

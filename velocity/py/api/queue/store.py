@@ -93,9 +93,6 @@ class JobStore:
     def after_writes(self, jobs: Iterable[Mapping[str, Any]]) -> None:
         """Give the next turns in the keys of these jobs. It does not raise."""
 
-    def defer_renewals(self, jobs: Iterable[Document], seconds: float) -> None:
-        """Keep the renewals of these held jobs from conflicting with a write of this duration."""
-
     def review_keys(self) -> None:
         """Give the next turns in all keys."""
 
@@ -121,7 +118,7 @@ class JobStore:
 
     def has_job(self, id: str) -> bool:
         """It may miss a job that has just been put."""
-        return self.jobs.get(id) is not None
+        return self.jobs._tentative().get(id) is not None
 
     def new_job(
         self, fields: Mapping[str, Any], now: int, delay: int, at: int, offset: int = 0

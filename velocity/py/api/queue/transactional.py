@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import time
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import new_job_id
@@ -153,7 +152,6 @@ def _commit_conditionally(tx: Transaction, ops: list[Op], results: dict[Job, Any
     completions, written = _completions(tx, results)
     with Attempts("the commit", lambda: [jobs for _, jobs, *_ in [*ops, *completions]]) as attempts:
         while attempts.begin():
-            began = time.monotonic()
             try:
                 versions = tx._apply_validated(
                     ops + plain_ops(completions + _puts(tx, completions))
@@ -163,9 +161,6 @@ def _commit_conditionally(tx: Transaction, ops: list[Op], results: dict[Job, Any
                 before, (completions, written) = completions, _completions(tx, results)
                 if [each.stamp for each in before] == [each.stamp for each in completions]:
                     raise
-            for store, documents in written.items():
-                store.defer_renewals(documents, time.monotonic() - began)
-            completions, written = _completions(tx, results)
     for new in tx._enqueued.values():
         written.setdefault(_store_of(tx, new.jobs), []).append(new.fields)
     for store, documents in written.items():
@@ -206,7 +201,7 @@ def _completions(
     writes = []
     for queue, jobs in by_queue.items():
         store = queue._state.store
-        documents, now = store.jobs._unpinned().get_many([job.id for job in jobs]), store.time()
+        documents, now = store.jobs._tentative().get_many([job.id for job in jobs]), store.time()
         read.setdefault(store, []).extend(documents)
         for job, document in zip(jobs, documents):
             done = Event(DONE, job._token, job._keep, fields=job._result_fields(results[job]))

@@ -62,7 +62,7 @@ def _fill(collection: Collection, complete: Complete, ids: list[str]) -> int | N
     """Return the number of documents written, or None if one has changed since it was read."""
     ops: list[Op] = [
         ("update", collection, old.id, fields, None, old._stamp)
-        for old in checked(collection._unpinned().get_many(ids))
+        for old in checked(collection._tentative().get_many(ids))
         if old is not None and (fields := _changes(old, complete))
     ]
     try:

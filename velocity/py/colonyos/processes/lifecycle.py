@@ -12,7 +12,6 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import NotFoundError
-from velocity.py.api.attempts import Attempts
 from velocity.py.colonyos.processes import transitions
 from velocity.py.colonyos.processes.documents import list_text, texts
 from velocity.py.colonyos.processes.holders import check_holder, check_outside_graphs
@@ -275,19 +274,20 @@ def apply_transition(data: Data, process_id: str, changes: Changes) -> Changed |
     Returns None if the process does not exist.
     """
     processes = data.processes
-    attempts = Attempts("the change of a process")
-    while attempts.begin():
-        document = document_by_id(processes, process_id)
-        if document is None:
-            return None
-        fields = changes(document)
-        if not fields:
-            return document, fields
-        expected = {"sequence": document["sequence"]}  # the id may have been reused
-        if processes.compare_and_swap(process_id, expected, fields, document.version).success:
-            if document["processgraphid"]:
-                note_change(data, document, fields)
-            return document, fields
+    with processes._attempts("the change of a process") as attempts:
+        while attempts.begin():
+            document = document_by_id(processes, process_id)
+            if document is None:
+                return None
+            fields = changes(document)
+            if not fields:
+                return document, fields
+            expected = {"sequence": document["sequence"]}  # the id may have been reused
+            if processes.compare_and_swap(process_id, expected, fields, document.version).success:
+                break
+    if document["processgraphid"]:
+        note_change(data, document, fields)
+    return document, fields
 
 
 def require_found(found: Changed | None, process_id: str) -> Changed:

@@ -17,7 +17,7 @@ from asgiref.sync import sync_to_async
 from django.core.cache.backends.base import DEFAULT_TIMEOUT, BaseCache
 
 import velocity
-from velocity.py.api.attempts import Attempts
+from velocity.py.api.filtered_writes import APPLICATION_LEASE
 from velocity.py.api.queue.outages import with_resends
 from velocity.py.integrations.databases import database
 from velocity.py.integrations.django.storage import check_options, checked_url
@@ -129,12 +129,12 @@ class Cache(BaseCache):  # type: ignore[misc]
             return (
                 with_resends(entries.find_one_and_update, {"_id": id}, fields, ttl=ttl) is not None
             )
-        attempts = Attempts("touch")  # only a replacement removes the expiry
-        while attempts.begin() and (entry := entries.get(id)) is not None:
-            same = {"value": entry["value"]}
-            fields = {**same, "written": time.time()}
-            if with_resends(entries.compare_and_swap, id, same, fields, replace=True):
-                return True
+        with entries._attempts("touch") as attempts:  # only a replacement removes the expiry
+            while attempts.begin() and (entry := entries.get(id)) is not None:
+                same = {"value": entry["value"]}
+                fields = {**same, "written": time.time()}
+                if with_resends(entries.compare_and_swap, id, same, fields, replace=True):
+                    return True
         return False
 
     def incr(self, key: Any, delta: Any = 1, version: int | None = None) -> Any:
@@ -149,11 +149,11 @@ class Cache(BaseCache):  # type: ignore[misc]
             update = {"$inc": {"value": delta}, "$set": {"written": time.time()}}
             if (entry := entries.find_one_and_update(counter, update)) is not None:
                 return entry["value"]
-        attempts = Attempts("incr")
-        while attempts.begin() and (entry := entries.get(id)) is not None:
-            total = _decoded(entry["value"]) + delta
-            if entries.compare_and_swap(id, {"value": entry["value"]}, _fields(total)):
-                return total
+        with entries._attempts("incr", APPLICATION_LEASE) as attempts:
+            while attempts.begin() and (entry := entries.get(id)) is not None:
+                total = _decoded(entry["value"]) + delta
+                if entries.compare_and_swap(id, {"value": entry["value"]}, _fields(total)):
+                    return total
         raise ValueError(f"Key '{key}' not found")
 
     async def aincr(self, key: Any, delta: Any = 1, version: int | None = None) -> Any:

@@ -39,6 +39,7 @@ from velocity.py.mongodb.client import errors
 from velocity.py.mongodb.client.commands import Commands
 from velocity.py.mongodb.client.driver import MAJORITY as MAJORITY
 from velocity.py.mongodb.client.driver import Client, Driver
+from velocity.py.mongodb.client.held_locks import held_locks
 from velocity.py.mongodb.client.redaction import redact
 from velocity.py.mongodb.client.url import parse
 from velocity.py.mongodb.layout import Stored
@@ -207,6 +208,8 @@ class Connection:
             writes: Whether the block sends a command that takes effect. If so, it must send no
                 other. Writes within a transaction do not count, but its commit does.
         """
+        if writes:
+            held_locks.release()
         return MongoOperation(self, self.timeout if seconds is None else seconds, writes)
 
     def _translated(self, error: PyMongoError | BSONError, attempts: int) -> VelocityError:

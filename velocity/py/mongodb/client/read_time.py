@@ -14,15 +14,29 @@ from pymongo.read_concern import ReadConcern
 
 
 class ReadTime(ReadConcern):
-    """Without a `time`, it takes the one that the server selects for its first command."""
+    """Without a `time`, its first command takes the `proposed` one, or lets the server select."""
 
     def __init__(self, time: Timestamp | None = None) -> None:
         super().__init__("snapshot")
         self.time = time
+        self.proposed: Timestamp | None = None
 
     @property
     def document(self) -> dict[str, Any]:
-        return super().document | ({} if self.time is None else {"atClusterTime": self.time})
+        time = self.time or self.proposed
+        return super().document | ({} if time is None else {"atClusterTime": time})
+
+
+class Latest(ReadConcern):
+    """The primary's latest data, which a failover may undo. Any `afterClusterTime` makes a read
+    wait for a transaction that is committing on several shards."""
+
+    def __init__(self) -> None:
+        super().__init__("local")
+
+    @property
+    def document(self) -> dict[str, Any]:
+        return super().document | {"afterClusterTime": Timestamp(1, 0)}
 
 
 # The read concern of the running command. The driver's cursors do not reveal a reply's time.

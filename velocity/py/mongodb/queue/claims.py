@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pymongo import ReturnDocument
 
@@ -15,16 +15,19 @@ from velocity._core.document import Document
 from velocity._core.engine import make_documents
 from velocity.py.api.queue.arguments import FOREVER
 from velocity.py.api.queue.documents import DUE_INDEX, INDEXES, KEY_INDEX, SLOT_INDEX
-from velocity.py.api.queue.store import JobStore
 from velocity.py.mongodb.layout import Stored, decode_record
 from velocity.py.mongodb.queue.survey import Survey
 from velocity.py.mongodb.queue.table import ORDER, UNFINISHED, JobTable, document, has_rules
 from velocity.py.mongodb.reads.source import Source
 from velocity.py.mongodb.writes import edits
 from velocity.py.mongodb.writes.edits import Edit, Unsuitable
-from velocity.py.mongodb.writes.races import Race
+from velocity.py.mongodb.writes.locking import SPARE
+from velocity.py.mongodb.writes.races import PausingRace
 from velocity.py.mongodb.writes.rules import Rules
 from velocity.py.mongodb.writes.single import SingleWrites
+
+if TYPE_CHECKING:
+    from velocity.py.mongodb.queue.store import MongoJobStore
 
 TOPICS_MAX = 64  # in one query. Each has three index ranges, and MongoDB merges up to 200
 _OWN_INDEXES = {*INDEXES, KEY_INDEX["name"], SLOT_INDEX["name"], DUE_INDEX["name"]}
@@ -65,7 +68,7 @@ class Search:
     """
 
     def __init__(
-        self, store: JobStore, table: JobTable, topics: Sequence[str], survey: Survey
+        self, store: MongoJobStore, table: JobTable, topics: Sequence[str], survey: Survey
     ) -> None:
         self._store, self._table, self.timed = store, table, ["delayed", "held"]
         self._has_rules, paused = survey.has_rules, survey.paused
@@ -89,10 +92,13 @@ class Search:
 
     def first(self) -> Stored | None:
         """Return the first job, without its body."""
+        return next(iter(self._first(1)), None)
+
+    def _first(self, count: int) -> list[Stored]:
         find, fields = self._table.find, ["state", *ORDER]
         queries = map(self._query, self._groups)
-        found = [job for each in queries for job in find(self._index, each, ORDER, 1, fields)]
-        return min(found, key=_place, default=None)
+        found = [job for each in queries for job in find(self._index, each, ORDER, count, fields)]
+        return sorted(found, key=_place)[:count]
 
     def claim(self, terms: Terms) -> Document | None:
         """Raises LeaseEnded or RulesAdded.
@@ -103,10 +109,22 @@ class Search:
             with suppress(Unsuitable):
                 query = self._query(self._groups[0])
                 return self._modify(self._index, query, terms, sort=list(ORDER.items()))
-        race = Race("claim")
-        while race.begin() and (first := self.first()):
-            if (job := self._claim_candidate(first, terms)) is not None:
-                return job
+        with PausingRace("claim", self._store.jobs) as race:
+            while race.begin() and (found := self._first(SPARE if race.is_late else 1)):
+                first = self._first_locked(found) if race.locked else found[0]
+                if first is not None and (job := self._claim_candidate(first, terms)) is not None:
+                    return job
+                race.note_conflict(found[0]["_id"])
+        return None
+
+    def _first_locked(self, found: Sequence[Stored]) -> Stored | None:
+        """Lock jobs, and return the first that no rival has taken, unless it has changed."""
+        heads = self._store.heads([each["_id"] for each in found])
+        for each in found:
+            if (head := heads.get(each["_id"])) is not None and head._stamp == each["_v"]["m"]:
+                return each
+            if head is not None and head["state"] != "held":
+                break
         return None
 
     def _claim_candidate(self, candidate: Stored, terms: Terms) -> Document | None:
@@ -116,7 +134,7 @@ class Search:
         with suppress(Unsuitable):
             return self._modify("_id_", {"_id": id, "_v.m": stamp}, terms)
         self._check_rules(self._table.source)
-        if (job := store.jobs.get(id)) is None or job._stamp != stamp:
+        if (job := store.jobs._tentative().get(id)) is None or job._stamp != stamp:
             return None
         now = store.time()
         changes = terms.fields(now) | {name: job.get(name, 0) + 1 for name in _COUNTERS}

@@ -27,6 +27,7 @@ from velocity.py.api.queue.store import CLAIM_BYTES, check_size
 from velocity.py.api.queue.transitions import Rules
 from velocity.py.config.values import QUEUE_ATTEMPTS, QUEUE_LEASE
 from velocity.py.embedded.queue import mark_rules
+from velocity.py.mongodb.layout import Stored
 from velocity.py.mongodb.querying import QueryingCollection
 from velocity.py.mongodb.queue.claims import LeaseEnded, RulesAdded, Search, Terms
 from velocity.py.mongodb.queue.clock import ServerClock
@@ -35,11 +36,12 @@ from velocity.py.mongodb.queue.survey import JOB_FIELDS, LIFETIME
 from velocity.py.mongodb.queue.table import JobTable, document
 from velocity.py.mongodb.queue.upkeep import Upkeep
 from velocity.py.mongodb.queue.waiting import Waiting
+from velocity.py.mongodb.reads.source import Source
+from velocity.py.mongodb.writes import locking
 from velocity.py.mongodb.writes.edits import Unsuitable
 from velocity.py.storage import definitions
 
 BATCH = 256  # jobs that are settled or renewed together
-DEFERRAL = 4  # times the duration of a write that a renewal has defeated
 RECOVERIES_MAX = 3  # ended leases that one claim stops for
 _UNCOUNTED = events.RELEASE, events.RETURN, events.UNCLAIM
 
@@ -107,21 +109,18 @@ class MongoJobStore(RuledJobStore):
         self.after_writes(fields for _, fields in jobs)
         return True
 
-    def has_job(self, id: str) -> bool:
-        """A read by id is linearizable, and can wait 100 ms for the journal's periodic flush."""
-        return bool(self.heads([id]))
-
     def _replace(self, id: str, fields: Mapping[str, Any], delay: int, at: int, ttl: int) -> None:
-        attempts = Attempts("the replacement of a job")
-        while attempts.begin():
-            old, now = self.jobs.get(id), self.time()
-            new = self.new_job(fields, now, delay, at)
-            op = Write("put", self.jobs, id, new, ttl / SECOND or None, old._stamp if old else 0)
-            if old and old["state"] == "held" and old["due"] > now:
-                check_size({**old.to_dict(), "next": new})
-                op = self._update(old, {"next": new, "next_expiry": ttl and now + ttl})
-            if self._apply(op):
-                return self.after_writes([old] if old else [])
+        with self.jobs._attempts("the replacement of a job") as attempts:
+            while attempts.begin():
+                old, now = self.jobs._tentative().get(id), self.time()
+                new, stamp = self.new_job(fields, now, delay, at), old._stamp if old else 0
+                op = Write("put", self.jobs, id, new, ttl / SECOND or None, stamp)
+                if old and old["state"] == "held" and old["due"] > now:
+                    check_size({**old.to_dict(), "next": new})
+                    op = self._update(old, {"next": new, "next_expiry": ttl and now + ttl})
+                if self._apply(op):
+                    break
+        self.after_writes([old] if old else [])
 
     # --- claims ---
 
@@ -196,8 +195,12 @@ class MongoJobStore(RuledJobStore):
 
     def heads(self, ids: Sequence[str], *fields: str) -> dict[str, Document]:
         """Read jobs without their bodies."""
-        query = {"_id": {"$in": list(ids)}}
-        found = self.table.find("_id_", query, {}, len(ids), [*JOB_FIELDS, *fields])
+        query, names = {"_id": {"$in": list(ids)}}, [*JOB_FIELDS, *fields]
+
+        def find(source: Source) -> list[Stored]:
+            return self.table.find("_id_", query, {}, len(ids), names, source.session)
+
+        found = locking.read(self.table.source._replace(is_tentative=True), ids, find)
         if len(found) < len(ids):
             self.table.refresh()
         return {each["_id"]: document(each) for each in found}
@@ -212,36 +215,25 @@ class MongoJobStore(RuledJobStore):
     def _apply_to(
         self, event: int, jobs: events.Targets, duration: int, backoff: int
     ) -> list[bool]:
-        """After a conflict each job is written alone, so that renewals cannot starve a batch."""
-        attempts, began = Attempts("the change of a job"), self.time()
-        targets = events_of(event, jobs, duration, backoff)
+        began, targets = self.time(), events_of(event, jobs, duration, backoff)
         fields = ("error", "released") if event in _UNCOUNTED else ()
-        while attempts.begin():
-            stored, now = self.heads([id for id, _ in targets], *fields), self.time()
-            ops = [
-                self.write_for(stored[id], each, now) if id in stored else None
-                for id, each in targets
-            ]
-            writes = list(filter(None, ops))
-            if event == events.RENEW:
-                writes = [op for op in writes if op.fields != {"due": stored[op.id]["due"]}]
-            if not writes or (self._renew if event == events.RENEW else self._apply)(*writes):
-                if event == events.EXTEND:
-                    self.upkeep.expect(began + duration)
-                elif event != events.RENEW:
-                    self.after_writes(stored.values())
-                return [op is not None for op in ops]
-            if len(jobs) > 1:
-                return [self._apply_to(event, [job], duration, backoff)[0] for job in jobs]
-            if event < events.EXTEND:
-                self.defer_renewals(stored.values(), (self.time() - began) / SECOND)
-
-    def defer_renewals(self, jobs: Iterable[Document], seconds: float) -> None:
-        """A renewal writes nothing while the lease already lasts long enough."""
-        now, margin = self.time(), int(DEFERRAL * seconds * SECOND)
-        leases = [[job.id, job["token"], job["due"] - now + margin] for job in jobs]
-        with suppress(VelocityError):  # its outcome is not that of the caller's write
-            self.apply(events.RENEW, leases, 0, 0)
+        with self.jobs._attempts("the change of a job") as attempts:
+            while attempts.begin():
+                stored, now = self.heads([id for id, _ in targets], *fields), self.time()
+                ops = [
+                    self.write_for(stored[id], each, now) if id in stored else None
+                    for id, each in targets
+                ]
+                writes = list(filter(None, ops))
+                if event == events.RENEW:
+                    writes = [op for op in writes if op.fields != {"due": stored[op.id]["due"]}]
+                if not writes or (self._renew if event == events.RENEW else self._apply)(*writes):
+                    break
+        if event == events.EXTEND:
+            self.upkeep.expect(began + duration)
+        elif event != events.RENEW:
+            self.after_writes(stored.values())
+        return [op is not None for op in ops]
 
     def _renew(self, *ops: Op) -> bool:
         """Like `_apply`, but not atomic, because a renewal can be repeated."""

@@ -26,7 +26,7 @@ from velocity.py.mongodb.definitions.indexes import stored_index
 from velocity.py.mongodb.layout import Stored, decode_record, unexpired
 from velocity.py.mongodb.querying import QueryingCollection
 from velocity.py.mongodb.reads.source import Source
-from velocity.py.mongodb.writes import edits
+from velocity.py.mongodb.writes import edits, locking
 from velocity.py.mongodb.writes.edits import Unsuitable
 from velocity.py.mongodb.writes.single import SingleWrites
 
@@ -125,11 +125,14 @@ class JobTable:
         fields: Sequence[str],
         session: ClientSession | None = None,
     ) -> list[Stored]:
-        """Return these fields of the first live matches."""
+        """Return these fields of the first live matches.
+
+        It reads no snapshot, for which a router can wait on an idle shard.
+        """
 
         def find(source: Source, query: Stored) -> list[Stored]:
             with source.connection.call():
-                found = source.documents.find(
+                found = source.documents_at("majority").find(
                     query,
                     [*fields, "_v"],
                     sort=list(order.items()) or None,
@@ -166,7 +169,7 @@ class JobTable:
 
         def write(source: Source) -> T:
             rules = backend.rules.get(source.definition)
-            if rules.is_pending:
+            if rules.is_pending or locking.current(source) is not None:
                 raise Unsuitable
             return direct(SingleWrites(source, rules))
 

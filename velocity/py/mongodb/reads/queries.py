@@ -109,6 +109,10 @@ class Query:
         if not self.translation.exact:
             projection.require(filter_paths(self.filter))
 
+    def on(self, source: Source) -> Query:
+        """Return the same query for another source."""
+        return Query(source, self.filter, self.order, self.skip, self.limit, self.projection)
+
     def keys(self, order: Sort) -> Query:
         """Return a query for only the sort keys of all matches."""
         return Query(self.source, self.filter, projection=Projection(map(path_of, dict(order))))
@@ -128,9 +132,9 @@ class Query:
             if not translate_for_indexes(self.source.definition, {name: each}, ()).exact
         ] or list(map(str, self.filter))
 
-    def catch_up(self) -> None:
+    def catch_up(self, may_lag: bool = False) -> None:
         """See `Source.catch_up`."""
-        self.source.catch_up(self.translation.query.get(ID))
+        self.source.catch_up(self.translation.query.get(ID), may_lag)
 
     @property
     def filters_by_fields(self) -> bool:

@@ -4,21 +4,26 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from itertools import islice
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 from pymongo.client_session import ClientSession
 
 from velocity._core.limits import check, remaining
+from velocity.py.mongodb.client import transactions
 from velocity.py.mongodb.client.connection import Connection, StoredCollection, within_limit
+from velocity.py.mongodb.client.read_time import Latest
 from velocity.py.mongodb.definitions.catalog import Catalog
 from velocity.py.mongodb.definitions.definition import Definition, keys_name
 from velocity.py.mongodb.layout import Stored, decode_record, id_range, unexpired
+from velocity.py.mongodb.reads import journals
 from velocity.py.mongodb.reads.sizes import count_live
 from velocity.py.mongodb.reads.states import ReadState
 from velocity.py.storage.primitives import Record
+
+T = TypeVar("T")
 
 IDS_MAX = 1000  # in one query
 METADATA = {f"_v.{name}": 1 for name in "vcme"}  # the projection for a record without fields
@@ -28,6 +33,7 @@ class Source(NamedTuple):
     """A collection as one call sees it.
 
     With a session, it is part of that MongoDB transaction. With a state, all its reads see that.
+    If it is tentative, a write validates its reads, so they need not be linearizable.
     """
 
     connection: Connection
@@ -35,6 +41,7 @@ class Source(NamedTuple):
     definition: Definition
     session: ClientSession | None = None
     state: ReadState | None = None
+    is_tentative: bool = False
 
     @property
     def pinned(self) -> ReadState | None:
@@ -56,20 +63,36 @@ class Source(NamedTuple):
         """Return the time that determines which documents have expired."""
         return time.time_ns() if self.state is None else self.state.now()
 
-    def catch_up(self, ids: Any = None) -> None:
+    def catch_up(self, ids: Any = None, may_lag: bool = False) -> None:
         """Make a new state include all acknowledged writes to the documents that it will read.
 
         A router selects the latest time that it or this client knows, and learns of writes through
         other routers only from a shard's reply. `ids` is the stored condition on the id, if any.
+        With `may_lag`, it only keeps a strong read from waiting for a journal (journals.py).
         """
         state, name = self.pinned, self.definition.stored_name
         if state is None or not self.connection.is_sharded or not state.may_lack_writes(name):
             return
-        options = {"query": {"_id": ids}, "limit": 1} if _lists_ids(ids) else {}
-        with self.query():
-            self.connection.collection(name, "local").estimated_document_count(**options)
-        if not options:
+        connection, query = self.connection, {"_id": ids} if _lists_ids(ids) else {}
+        if self._waits_for_journals(query):
+            with self.query():
+                state.concern.proposed = journals.flush(connection, name, query)
+        elif may_lag:
+            return
+        else:
+            options = {"query": query, "limit": 1} if query else {}
+            with self.query():
+                connection.collection(name, "local").estimated_document_count(**options)
+            state.concern.proposed = None
+        if not query:
             state.visited.add(name)
+
+    def _waits_for_journals(self, query: Stored) -> bool:
+        if not self.definition.is_strong:
+            return False
+        with self.query():
+            name = self.definition.stored_name
+            return journals.depends_on_primaries(self.connection, name, query)
 
     def settle(self, even_unsharded: bool = False) -> None:
         """Prepare for a read that takes several replies from a shard. See `ReadState.settle`."""
@@ -113,13 +136,13 @@ class Source(NamedTuple):
     def read(self, ids: Sequence[str], projection: Stored | None = None) -> list[Record]:
         """Return the records with these ids, including expired ones, in any order."""
         if len(ids) == 1:
-            record = self.read_one(ids[0], projection)
+            record = self.linearized(lambda source: source._read_one(ids[0], projection))
             return [] if record is None else [record]
         records: list[Record] = []
         for at in range(0, len(ids), IDS_MAX):
             some = ids[at : at + IDS_MAX]
             with self.call(math.inf):
-                found = self.documents.find(
+                found = self._by_id(self.documents).find(
                     {"_id": {"$in": some}},
                     projection,
                     batch_size=len(some) + 1,
@@ -131,6 +154,23 @@ class Source(NamedTuple):
                 records += map(decode_record, found)
         return records
 
+    def linearized(self, read: Callable[[Source], T]) -> T:
+        """Call `read` for one document, so that it is linearizable if the level requires that.
+
+        The read concern "linearizable" can wait for the periodic flush of the journal, whereas the
+        commit of a transaction requests one.
+        """
+        is_plain = self.session is None and self.pinned is None and not self.is_tentative
+        if not is_plain or not self.definition.is_strong:
+            return read(self)
+        return transactions.read(self.connection, lambda own: read(self._replace(session=own)))
+
+    def _by_id(self, documents: StoredCollection) -> StoredCollection:
+        """A tentative read needs no snapshot, for which a router can wait on an idle shard."""
+        if not self.is_tentative or not self.definition.is_strong or self.pinned is not None:
+            return documents
+        return documents.with_options(read_concern=Latest())
+
     def read_live(self, ids: Sequence[str], projection: Stored | None = None) -> list[Record]:
         """Like `read`, without expired records. The ids must be distinct."""
         records, now = self.read(ids, projection), self.now()
@@ -138,11 +178,9 @@ class Source(NamedTuple):
             self.confirm()
         return [record for record in records if record.is_live(now)]
 
-    def read_one(self, id: str, projection: Stored | None = None) -> Record | None:
-        """Return a record, even if it has expired. MongoDB can linearize the read of only one."""
-        concern = "linearizable" if self.definition.is_strong else "majority"
+    def _read_one(self, id: str, projection: Stored | None) -> Record | None:
         with self.call():
-            documents = self.documents_at(concern)
+            documents = self._by_id(self.documents_at("majority"))
             stored = documents.find_one({"_id": id}, projection, session=self.session)
         return None if stored is None else decode_record(stored)
 

@@ -70,7 +70,7 @@ class ReadState:
         """Select the time, and wait for the commits before it (client/commits.py)."""
         if connection in _unprivileged:
             return
-        self.concern.time = self.concern.time or router_time(connection)
+        self.concern.time = self.concern.time or self.concern.proposed or router_time(connection)
         try:
             await_commits(connection)
         except PermissionDeniedError as error:

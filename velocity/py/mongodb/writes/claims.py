@@ -2,7 +2,7 @@
 
 On one shard, an update is one command. Across shards, MongoDB would make that command a
 transaction, whose cost grows with the number of workers. So a claim reads candidates, and writes by
-id the first that still matches. It retries only after another write has succeeded.
+id the first that still matches. If none does, it raises LostError, and its caller tries again.
 
 If another write changes the document that findAndModify has chosen, MongoDB checks the query again,
 but without the conditions of a partial index that it has used. So each command either uses the
@@ -18,7 +18,6 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.engine import make_documents
 from velocity._core.filter import Filter
-from velocity.py.api.attempts import Attempts
 from velocity.py.language.arguments import Sort
 from velocity.py.mongodb.definitions.definition import Definition
 from velocity.py.mongodb.definitions.partial_filters import allowed_values
@@ -29,7 +28,7 @@ from velocity.py.mongodb.reads.projections import Projection
 from velocity.py.mongodb.writes import edits
 from velocity.py.mongodb.writes.edits import Unsuitable
 from velocity.py.mongodb.writes.positional import Selectors
-from velocity.py.mongodb.writes.races import Race
+from velocity.py.mongodb.writes.races import LostError
 from velocity.py.mongodb.writes.rules import top_level
 from velocity.py.mongodb.writes.single import Modified, SingleWrites
 from velocity.py.storage.stage import check_sort
@@ -46,6 +45,7 @@ def claim(
     update: Any,
     ttl: Any,
     array_filters: Any,
+    candidates: int,
 ) -> Document | None:
     """Update the first match and return it, or return None if there is no match."""
     definition = writes.source.definition
@@ -62,9 +62,9 @@ def claim(
         guards += [{"$not": [edits.has_type(f"${path}", _SORTED_DIFFERENTLY)]} for path, _ in sort]
         modified = writes.modify(query, edit.guarded(guards), sort=sort or None)
         if modified is not None and not modified.applied:
-            modified = _claim_candidate(writes, filter, query, order, new_edit)
+            modified = _claim_candidate(writes, filter, query, order, new_edit, candidates)
     else:
-        modified = _claim_candidate(writes, filter, query, order, new_edit)
+        modified = _claim_candidate(writes, filter, query, order, new_edit, candidates)
     if modified is not None and not modified.applied:
         raise Unsuitable
     return None if modified is None else make_documents([decode_record(modified.stored)])[0]
@@ -76,12 +76,11 @@ def take(
     """Delete the first match and return it, or return None if there is no match."""
     if writes.rules.definition.unique_indexes:
         raise Unsuitable
-    race = Race("find_one_and_delete")
-    search = partial(queries.Query, writes.source, filter, order, 0, 1, projection)
-    while race.begin() and (found := search().find()):
-        if writes.delete(found[0].id, found[0].stamp):
-            return make_documents(found)[0]
-    return None
+    if not (found := queries.Query(writes.source, filter, order, 0, 1, projection).find()):
+        return None
+    if not writes.delete(found[0].id, found[0].stamp):
+        raise LostError(found[0].id)
+    return make_documents(found)[0]
 
 
 def _exact_query(filter: Mapping[str, Any], order: Sort, native_types: bool) -> Stored:
@@ -117,21 +116,21 @@ def _claim_candidate(
     query: Stored,
     order: Sort,
     new_edit: Callable[[], edits.Edit],
+    candidates: int,
 ) -> Modified | None:
     """A candidate that no longer matches is skipped. One that has changed but still matches may
-    have any place in the order, so the search is repeated."""
-    limit, attempts = 1, Attempts("find_one_and_update")
-    search = partial(queries.Query, writes.source, filter, order, 0)
-    while attempts.begin() and (found := search(limit, Projection(())).find()):
-        for record in found:
-            edit = new_edit()  # with the current time
-            if order:
-                edit = edit.guarded([{"$eq": ["$_v.m", record.stamp]}])
-            modified = writes.modify({"_id": record.id, "$and": [query]}, edit, hint=_ID_INDEX)
-            if modified is None:
-                continue
-            if modified.applied or modified.stored["_v"]["m"] == record.stamp:
-                return modified
-            break
-        limit = CANDIDATES
-    return None
+    have any place in the order, so the search must be repeated."""
+    found = queries.Query(writes.source, filter, order, 0, candidates, Projection(())).find()
+    if not found:
+        return None
+    for record in found:
+        edit = new_edit()  # with the current time
+        if order:
+            edit = edit.guarded([{"$eq": ["$_v.m", record.stamp]}])
+        modified = writes.modify({"_id": record.id, "$and": [query]}, edit, hint=_ID_INDEX)
+        if modified is None:
+            continue
+        if modified.applied or modified.stored["_v"]["m"] == record.stamp:
+            return modified
+        break
+    raise LostError(record.id)

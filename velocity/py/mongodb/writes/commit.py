@@ -12,8 +12,8 @@ the definition need not rewrite them (definitions/sealing.py).
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, Protocol
 
 from pymongo import DeleteOne, ReplaceOne, UpdateMany, UpdateOne
 from pymongo.client_session import ClientSession
@@ -25,11 +25,19 @@ from velocity.py.mongodb.client.errors import DUPLICATE_KEY, VALIDATION_FAILED, 
 from velocity.py.mongodb.definitions.definition import without_pending
 from velocity.py.mongodb.layout import SEALED, Stored, encode_record
 from velocity.py.mongodb.reads.searches import Searches
-from velocity.py.mongodb.reads.source import IDS_MAX, Source
+from velocity.py.mongodb.reads.source import IDS_MAX, METADATA, Source
 from velocity.py.mongodb.writes.key_locks import KeyLocks
 from velocity.py.mongodb.writes.unique import UniqueKeys, release
 from velocity.py.storage.primitives import Change
 from velocity.py.storage.stage import StagePool
+
+
+class Lock(Protocol):
+    """The `DocumentLock` under which the documents of a commit were read."""
+
+    def commit(
+        self, work: Callable[[ClientSession], bool], seconds: float, needs_snapshot: bool
+    ) -> bool: ...
 
 
 class _Part:
@@ -49,6 +57,14 @@ class _Part:
     def is_outdated(self) -> bool:
         definition = self.source.definition
         return self.source.catalog.cached(definition.number).generation > definition.generation
+
+    def write_alone(self) -> bool:
+        """Apply a change of at most one document. Without a write, its read is confirmed."""
+        source, stamps = self.source, self.change.stamps
+        if self.change.puts or not source.definition.is_strong:
+            return write_documents(source, self.change, [])
+        found = {record.id: record.stamp for record in source.read(list(stamps), METADATA)}
+        return all(found.get(id, 0) == stamp for id, stamp in stamps.items())
 
     def write(self, session: ClientSession) -> bool:
         source, change = self.source._replace(session=session), self.change
@@ -109,7 +125,10 @@ class _Validation:
 
 
 def commit(
-    stages: StagePool, changes: Sequence[tuple[Source, Change]], searches: Mapping[int, Searches]
+    stages: StagePool,
+    changes: Sequence[tuple[Source, Change]],
+    searches: Mapping[int, Searches],
+    lock: Lock | None,
 ) -> bool:
     """Apply changes. Return False if a document or a definition has changed since it was read.
 
@@ -117,8 +136,9 @@ def commit(
     """
     parts = [_Part(stages, source, change) for source, change in changes]
     documents = sum(len(part.change.stamps) for part in parts)
-    if documents <= 1 and not searches and not any(part.needs_transaction for part in parts):
-        return all(write_documents(part.source, part.change, []) for part in parts)
+    is_simple = documents <= 1 and not any(part.needs_transaction for part in parts)
+    if is_simple and not searches and lock is None:
+        return all(part.write_alone() for part in parts)
     validation = _Validation(changes, searches) if searches else None
 
     def work(session: ClientSession) -> bool:
@@ -131,6 +151,8 @@ def commit(
     connection = parts[0].source.connection
     repeated = sum(search.seconds for each in searches.values() for search in each)
     seconds = transactions.time_limit(connection, documents) + 2 * repeated
+    if lock is not None:
+        return lock.commit(work, seconds, bool(searches) or any(part.acquired for part in parts))
     return transactions.run(connection, work, seconds)
 
 
@@ -139,19 +161,31 @@ def write_in(stages: StagePool, source: Source, change: Change, session: ClientS
     return _Part(stages, source, change).write(session)
 
 
-def lock_documents(source: Source, ids: Sequence[str]) -> bool:
-    """Make other writers wait for the source's transaction. Return False if it is outdated."""
+def lock_documents(source: Source, ids: Sequence[str]) -> int | None:
+    """Make other writers wait for the source's transaction.
+
+    Return the number of documents that exist, or None if the source is outdated.
+    """
     lock = _lock(source.definition.generation)
     groups = (ids[at : at + IDS_MAX] for at in range(0, len(ids), IDS_MAX))
     updates = [UpdateMany({"_id": {"$in": group}}, lock) for group in groups]
     try:
         with source.call(writes=True):
-            source.documents.bulk_write(updates, ordered=False, session=source.session)
+            result = source.documents.bulk_write(updates, ordered=False, session=source.session)
     except RejectedError as error:
         if error.code != VALIDATION_FAILED:
             raise
-        return False
-    return True
+        return None
+    return result.matched_count
+
+
+def lock_absent(source: Source, ids: Sequence[str]) -> bool:
+    """Lock those of the ids that have no document. Return False if the source is outdated."""
+    present = {record.id for record in source.read(ids, METADATA)}
+    absent = [id for id in ids if id not in present]
+    definition = source.definition
+    change = Change(definition.number, definition.metadata, None, dict.fromkeys(absent, 0))
+    return write_documents(source, change, absent)
 
 
 def _lock(generation: int) -> dict[str, Any]:

@@ -125,7 +125,7 @@ class ShardWrite:
             nonlocal count
             self._check_deadline()
             inside = source._replace(session=session)
-            if reads_keys and not commit.lock_documents(inside, ids):
+            if reads_keys and commit.lock_documents(inside, ids) is None:
                 raise Unsuitable
             count = self._write(inside, queries)
             return count == len(ids) or not required
