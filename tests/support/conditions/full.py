@@ -58,7 +58,7 @@ class Full(WithOwnCollection):
 
     @classmethod
     def modes_of(cls, backend):
-        """A node stops replicating when its disk is full, so nodes reach max_memory."""
+        """Nodes reach max_memory. tests/cluster/test_full_cluster.py fills their disks."""
         return ("memory-first",) if "single_node" in backend.lacks else backend.modes
 
     @staticmethod
