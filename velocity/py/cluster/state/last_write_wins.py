@@ -9,7 +9,7 @@ that the watermarks of all members have ever reached.
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from itertools import islice
 from typing import Any, NamedTuple
@@ -131,8 +131,9 @@ class Merger:
 
     def _recently_written(self, name: str) -> Iterator[Document]:
         """Return the documents written since the outbox's stored position, or else all."""
-        collection, mark = self.db.documents(name), self.db.own.get(WATERMARK)
-        position = mark["places"].get(str(self.db.numbers[name])) if mark else None
+        collection = self.db.documents(name)
+        mark: Mapping[str, Any] = self.db.own.get(WATERMARK, {})
+        position = mark.get("places", {}).get(str(self.db.numbers[name]), mark.get("rest"))
         if position is not None:
             written: dict[str, Document] = {}
             with suppress(HistoryLostError):

@@ -9,7 +9,7 @@ since they were last found to have nothing to send.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from itertools import islice
 from operator import length_hint
@@ -77,7 +77,7 @@ class Outbox:
 
     def __init__(self, merger: Merger, clock: Callable[[], float] = time.monotonic) -> None:
         self._merger, self._db, self._clock = merger, merger.db, clock
-        mark = self._db.own.get(WATERMARK, {})
+        mark: Mapping[str, Any] = self._db.own.get(WATERMARK, {})
         # The positions from which a restart reads: by number, or None if it must scan.
         self._positions: dict[str, int | None] = dict(mark.get("places", {}))
         self._rest: int | None = mark.get("rest")  # that of the collections that are not listed
