@@ -233,8 +233,8 @@ def test_a_claim_builds_the_index_for_a_key_limit_that_was_stored_without_it(tmp
     """Release 0.3.0 stores it so."""
     with Cluster(tmp_path, 1) as cluster:
         queue = cluster.nodes["n1"].queue("jobs")
-        queue.put_many([1, 2], key="k")
-        assert queue.claim().done()
+        queue.put("later", key="k", delay=3600)
+        queue.put("now", key="k")
+        assert queue.claim() is None
         cluster.nodes["n1"]["jobs"].update(SETTINGS, {"$set": {"key_limit": 2}})
-        assert queue.claim().done()
-        assert "queue_slots" in {index.name for index in queue.jobs.indexes}
+        assert queue.claim().body == "now"

@@ -96,7 +96,8 @@ class ReplicatedJobStore(RuledJobStore):
         self._node, self._proposer = jobs._node, jobs._backend.writer.proposer
         self._encode = {verb: self._proposer.encoder(each, jobs) for verb, each in VERBS.items()}
         self._legacy = LegacyJobStore(jobs)
-        self._indexed_for: int | None = None  # the stamp of the settings whose indexes exist
+        self._has_due_index = False
+        self._indexed_for: int | None = None  # the stamp of the settings whose index exists
         self._next_writes: dict[int, Callable[[], None]] = {}  # by thread
 
     def time(self) -> int:
@@ -105,6 +106,7 @@ class ReplicatedJobStore(RuledJobStore):
     def wait(self, topics: Sequence[str], duration: int) -> int:
         with self._node.listeners.waiting():
             self._catch_up()  # fails on a partitioned node
+            self._require_slot_index()
             return self._read(lambda local: EngineJobStore(local).wait(topics, duration))
 
     def run_renewer(self, renewer: Renewer) -> events.Targets | None:
@@ -154,13 +156,16 @@ class ReplicatedJobStore(RuledJobStore):
         while limit > CLAIMS_WHEN_FULL and not self._fits(limit * CLAIM_GROWTH):
             limit //= 2
         message = self._message("take", *request._replace(topics=topics, limit=limit, resent=False))
+        self._require_slot_index()
         if request.resent and (taken := self._taken_before(request)):
             return taken
         if not self._read(lambda local: _has_work(local, topics)):
             self._catch_up()  # only this result must be current, because it is not in the log
             if not self._read(lambda local: _has_work(local, topics)):
                 return NOTHING_TAKEN
-        self._require_claim_indexes()
+        if not self._has_due_index:
+            self._require_index(DUE_INDEX)
+            self._has_due_index = True
         return Taken.from_wire(self._propose(message), request)
 
     def claim(self, request: ClaimRequest) -> Sequence[Claimed]:
@@ -203,7 +208,7 @@ class ReplicatedJobStore(RuledJobStore):
             case "take", _:
                 request = ClaimRequest(*args)
                 local = self.jobs._in_replica()
-                has_indexes = self._indexed_for == _settings_stamp(local)
+                has_indexes = self._has_due_index and self._indexed_for == _settings_stamp(local)
                 fits = has_indexes and self._fits(request.limit * CLAIM_GROWTH)
                 return fits and _has_work(local, request.topics)
             case ("renew", _) | ("apply", [events.RENEW, *_]):
@@ -247,11 +252,10 @@ class ReplicatedJobStore(RuledJobStore):
         elif is_kept:
             admit_kept(self._node, len(jobs))
 
-    def _require_claim_indexes(self) -> None:
-        """A node or client of 0.3.0 stores a `key_limit` without its index."""
+    def _require_slot_index(self) -> None:
+        """Release 0.3.0 stores a `key_limit` without it, and then jobs may stay blocked."""
         stamp = self._read(_settings_stamp)
         if stamp != self._indexed_for:
-            self._require_index(DUE_INDEX)
             if self._read(lacks_slot_index):
                 self._require_index(SLOT_INDEX)
             self._indexed_for = stamp
