@@ -14,7 +14,7 @@ from velocity.py.language.expressions.values import MISSING, leaves
 from velocity.py.language.id_field import ID
 from velocity.py.values.equality import copied
 from velocity.py.values.ordering import order_key
-from velocity.py.values.sorting import in_order
+from velocity.py.values.sorting import BLOCK, in_order
 
 if TYPE_CHECKING:
     from velocity._core.document import Document
@@ -37,7 +37,8 @@ def distinct(collection: Collection, field: Any, filter: Mapping[str, Any] | Non
                     meter.add((key, item))
         return [copied(found[key]) for key in checked(in_order(found))]
     finally:
-        release(found)
+        if len(found) >= BLOCK:
+            release(found)
 
 
 @lru_cache(maxsize=256)

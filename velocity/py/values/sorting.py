@@ -16,10 +16,13 @@ T = TypeVar("T")
 
 BLOCK = 1 << 14  # items of one step
 SAMPLES = 32  # keys of each run
+_SIZED = list, dict, set
 
 
 def in_order(items: Iterable[T], key: Callable[[T], Any] | None = None) -> list[T]:
     """Return what `sorted` does. A long result is a LongList, so it must not become a value."""
+    if isinstance(items, _SIZED) and len(items) < BLOCK:
+        return sorted(items, key=key)
     rest = iter(items)
     first = list(islice(rest, BLOCK))
     if len(first) < BLOCK:

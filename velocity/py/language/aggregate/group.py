@@ -25,7 +25,7 @@ from velocity.py.language.expressions.values import (
 )
 from velocity.py.runtime.deferred import Deferred
 from velocity.py.values.native import is_naive
-from velocity.py.values.sorting import in_order
+from velocity.py.values.sorting import BLOCK, in_order
 
 if TYPE_CHECKING:
     from velocity.py.language.aggregate import spooling
@@ -116,7 +116,8 @@ class Group:
             for id, states in groups.values():
                 yield accumulators.result(id, states)
         finally:
-            release(groups)
+            if len(groups) >= BLOCK:
+                release(groups)
 
 
 @stage("$sortByCount", "expression")
