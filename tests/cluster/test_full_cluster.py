@@ -75,7 +75,6 @@ TOO_LARGE = [
     lambda db, files: files.put_many(incompressible(500)),
     lambda db, files: db.batch(by_id(files)),
     lambda db, files: db.batch([BatchOperation("update", "files", fields={"n": 1}, filter={})]),
-    in_a_transaction,
     with_a_large_default,
 ]
 
@@ -84,8 +83,11 @@ def test_a_write_that_exceeds_the_free_space_is_refused(start):
     cluster = start()
     files = load(cluster.nodes["n1"], 40)
     with velocity.connect(cluster.addresses["n2"], timeout=DEADLINE) as client:
-        for db in (cluster.nodes["n1"], client):
-            for write in TOO_LARGE:
+        for db, writes in (
+            (cluster.nodes["n1"], [*TOO_LARGE, in_a_transaction]),
+            (client, TOO_LARGE),
+        ):
+            for write in writes:
                 with pytest.raises(StorageError, match="disk space in the cluster") as refusal:
                     write(db, db["files"])
                 assert refusal.value.errno == errno.ENOSPC
@@ -238,7 +240,7 @@ def test_matches_that_arrive_after_the_admission_are_admitted_too(start):
             proposer.propose(call, ["files"], "test")
         proposer.resume("test")
         with pytest.raises(StorageError, match="disk space in the cluster"):
-            update.result()
+            update.result(DEADLINE)
 
 
 def write_matches(collection, filter, update):

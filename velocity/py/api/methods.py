@@ -109,6 +109,7 @@ class Method:
     _makes_table: bool = False  # its result has a column for each field
     _has_id_order: bool = False  # its result is in id order unless it has a filter or a sort
     _follows_writes: bool = False  # it reads the changes, so a snapshot does not have it
+    _merges: bool = False  # it may change some fields of a document, and so store all again
     _ends_handles: bool = False  # earlier handles of the collection stop working
 
     @property
@@ -181,10 +182,12 @@ _TABLE = (
     _collection("put", _WRITE, metric="put", **_ONE_ID),
     _collection("put_many", _WRITE, **_BULK),
     _collection("replace", _WRITE, metric="put", **_ONE_ID),
-    _collection("update", _WRITE, metric="update", **_ONE_ID),
+    _collection("update", _WRITE, metric="update", _merges=True, **_ONE_ID),
     _collection("delete", _WRITE, removes=True, metric="delete", **_ONE_ID),
     _collection("delete_many", _WRITE, removes=True, **_BULK),
-    _collection("compare_and_swap", _WRITE, atomic=True, metric="compare_and_swap", **_ONE_ID),
+    _collection(
+        "compare_and_swap", _WRITE, atomic=True, metric="compare_and_swap", _merges=True, **_ONE_ID
+    ),
     # The mapping protocol
     _collection("__contains__", _READ, by_id="one"),
     _collection("__getitem__", _READ, by_id="one", traced=True, metric="get", _is_composed=True),

@@ -46,7 +46,7 @@ def of_call(
     first = args[0] if args else kwargs.get("id", next(iter(kwargs.values()), None))
     if name is None:
         return 0
-    if method in ("update", "compare_and_swap"):
+    if row._merges:
         return RECORD + _of_rewrites(node, name, [getattr(first, "id", first)])
     if row.by_id == "many" and isinstance(first, Sized):
         return RECORD * len(first) if row.removes else of_documents(node, name, len(first))
