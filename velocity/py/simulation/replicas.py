@@ -17,7 +17,7 @@ from unittest.mock import patch
 
 from velocity._core.engine import set_fixed_time
 from velocity.py.api.database import VelocityDB
-from velocity.py.api.queue import job, late_claims, outages, queue, schedules, state, transactional
+from velocity.py.api.queue import job, late_claims, queue, schedules, state, transactional
 from velocity.py.api.queue.arguments import SECONDS_MAX
 from velocity.py.cluster.node.space import Report
 from velocity.py.cluster.raft.capabilities import NEWEST_VERSION
@@ -110,7 +110,7 @@ class ReplicaWorld:
             "keep_timer": lambda state: None,
         }
         stack.enter_context(patch.object(schedules, "logger"))  # a full node postpones them
-        for module in job, late_claims, outages, queue, state, transactional:
+        for module in job, late_claims, queue, state, transactional:
             for name in vars(module).keys() & replacements:
                 stack.enter_context(patch.object(module, name, replacements[name]))
 
