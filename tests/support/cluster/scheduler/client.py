@@ -33,7 +33,12 @@ IS_OLD = not hasattr(velocity.Queue, "work")
 
 
 def is_expected(error):
-    return isinstance(error, velocity.ConflictError) or hasattr(error, "outcome")
+    return isinstance(error, velocity.ConflictError) or hasattr(error, "outcome") or is_full(error)
+
+
+def is_full(error):
+    """Whether a cluster has refused a write for lack of disk space."""
+    return isinstance(error, velocity.StorageError) and "reserve" in str(error)
 
 
 @contextlib.contextmanager
@@ -114,6 +119,9 @@ class Client:
             self.record(error.outcome, *tokens)
             if self.upgraded and error.outcome == "unknown":
                 self.settle(error, queue, tokens)
+            raise
+        except velocity.StorageError:
+            self.record("not-applied", *tokens)
             raise
         self.record("accepted", *tokens)
 
