@@ -235,7 +235,8 @@ typedef struct {
     vel_collection *c;
     const vel_schema *schema;
     vel_buffer ids;          /* those to rewrite next: u16 size, bytes */
-    vel_buffer *sizes;       /* of their bodies, or NULL */
+    vel_buffer *sizes;       /* of their stored forms, or NULL */
+    vel_buffer stored;
     size_t count;
     uint64_t filled;
     vel_error *error;
@@ -245,10 +246,12 @@ static vel_status visit_fill(void *context, vel_engine *e, const uint8_t *record
     filler *x = context;
     vel_record r;
     record_read(record, &r);
-    vel_status status = schema_fit(x->schema, r.body, r.body_size, SCHEMA_FILL, NULL, x->error);
+    vel_buffer *out = x->sizes ? &x->stored : NULL;
+    x->stored.size = 0;
+    vel_status status = schema_fit(x->schema, r.body, r.body_size, SCHEMA_FILL, out, x->error);
     if (status != VEL_MISMATCH) return status;
     x->count++;
-    uint32_t size = r.body_size;
+    uint32_t size = (uint32_t)x->stored.size;
     if (x->sizes && (status = buffer_append(x->sizes, &size, sizeof size))) return status;
     return put_text(&x->ids, r.id, r.id_size);
 }
@@ -306,5 +309,6 @@ vel_status evolve_find_unfilled(vel_engine *e, vel_collection *c, const vel_sche
     filler x = {.c = c, .schema = schema, .ids = *ids, .sizes = sizes, .error = error};
     vel_status status = engine_visit_next(e, c, walk, visit_fill, &x, error);
     *ids = x.ids;
+    buffer_free(&x.stored);
     return status;
 }

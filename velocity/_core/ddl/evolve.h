@@ -41,7 +41,7 @@ void evolve_end(vel_engine *e, vel_collection *c, bool take);
 /* *count: the number of documents rewritten. Fails as engine_apply does; earlier batches remain. */
 vel_status evolve_fill(vel_engine *e, vel_collection *c, uint64_t *count, vel_error *error);
 /* Take a step of a walk, and list the documents that are not in the stored form of `schema`. It
- * appends their ids to *ids, as in a report, and their sizes to *sizes, as uint32_t. */
+ * appends their ids to *ids, as in a report, and their new sizes to *sizes, as uint32_t. */
 vel_status evolve_find_unfilled(vel_engine *e, vel_collection *c, const vel_schema *schema,
                                 vel_walk *walk, vel_buffer *ids, vel_buffer *sizes,
                                 vel_error *error);

@@ -12,7 +12,7 @@ from velocity._core.limits import check
 from velocity.py.api.attempts import Attempts
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
-from velocity.py.cluster.node.admission import admit
+from velocity.py.cluster.node.admission import admit, admitted
 from velocity.py.cluster.node.node import CALL_MAX
 from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.state.steps import (
@@ -121,8 +121,8 @@ def _fill(proposer: Proposer, collection: Collection, local: CollectionBase) -> 
     if (schema := evolve.schema_to_fill(local)) is None:
         return
     for ids, size in _batches(UnfilledDocuments(local, schema._compiled())):
-        admit(proposer.node, size)
-        proposer.propose(_step(proposer, collection, FILL, ids), [collection.name])
+        with admitted(proposer.node, size):
+            proposer.propose(_step(proposer, collection, FILL, ids), [collection.name])
         yield
     proposer.propose(_step(proposer, collection, END_FILL, schema), [collection.name])
 
