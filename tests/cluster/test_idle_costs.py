@@ -86,7 +86,7 @@ def machine(tmp_path):
 def in_thread(function, *args):
     """The main thread would leave the application of each entry to another."""
     with ThreadPoolExecutor(1) as thread:
-        return thread.submit(function, *args).result()
+        return thread.submit(function, *args).result(DEADLINE)
 
 
 def assert_independent(machine, work):
@@ -203,7 +203,7 @@ def test_writes_do_not_wake_the_watches_of_other_collections(tmp_path, level, is
         slices = (time.monotonic() - began) / SLICE + 1
         assert len(polls) <= len(watches) * slices * POLLS_PER_SLICE
         settings.put("changed", {})
-        assert {each.result().id for each in events} == {"changed"}
+        assert {each.result(DEADLINE).id for each in events} == {"changed"}
 
 
 @pytest.mark.parametrize("level", LEVELS)

@@ -6,7 +6,7 @@ import re
 
 from support.manual import read_page
 from velocity.py.api.methods import MERGE, METHODS
-from velocity.py.cluster.state import closed, operations
+from velocity.py.cluster.state import closed, operations, steps
 
 SECTION = read_page("docs/internals/formats.md").split("### Closed operations")[1].split("\n#")[0]
 
@@ -31,6 +31,7 @@ def test_the_closed_operators_are_listed():
 
 
 def test_the_operations_that_exist_only_in_the_log_are_listed():
-    constants = (value for name, value in vars(operations).items() if name.isupper())
+    names = vars(operations) | vars(steps)
+    constants = (value for name, value in names.items() if name.isupper())
     declared = {each for each in constants if isinstance(each, str) and each.startswith("_")}
     assert set(re.findall(r"^\| `(\w+)` \|", SECTION, re.MULTILINE)) == {*declared, MERGE}

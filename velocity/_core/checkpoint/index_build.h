@@ -43,8 +43,8 @@ typedef struct index_builder index_builder;
  * VEL_MISMATCH. Without the GIL, like the functions below. */
 vel_status index_builder_open(vel_engine *e, vel_collection *c, const index_definition *d,
                               index_builder **out, vel_index **index, vel_error *error);
-/* Take steps until the build has done `work` (base/step_work.h) since it began. Returns VEL_END once it
- * is complete, VEL_OK before, or fails as index_create does. */
+/* Take steps until the build has done `work` (base/step_work.h) in all. Returns VEL_END once it is
+ * complete, VEL_OK before, or fails as index_create does. */
 vel_status index_builder_advance(index_builder *b, uint64_t work, vel_error *error);
 /* Whether its index is still tentative. It never waits. */
 bool index_builder_is_open(const index_builder *b);

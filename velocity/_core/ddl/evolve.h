@@ -23,7 +23,7 @@
  * functions below. */
 vel_status evolve_begin(vel_engine *e, vel_collection *c, vel_schema *next);
 
-/* The progress of the check of one change. It is freed before evolve_end. Neither function waits. */
+/* The progress of one change's check. It is freed before evolve_end. Neither function waits. */
 typedef struct evolve_checker evolve_checker;
 evolve_checker *evolve_checker_open(vel_engine *e, vel_collection *c);
 void evolve_checker_close(evolve_checker *k);

@@ -110,6 +110,7 @@ class Method:
     _has_id_order: bool = False  # its result is in id order unless it has a filter or a sort
     _follows_writes: bool = False  # it reads the changes, so a snapshot does not have it
     _merges: bool = False  # it may change some fields of a document, and so store all again
+    _is_prepared: bool = False  # a cluster does its work in steps, ahead of its entry
     _ends_handles: bool = False  # earlier handles of the collection stop working
 
     @property
@@ -256,9 +257,9 @@ _TABLE = (
     _collection("schema", _READ, is_property=True),
     _collection("shard", _READ, is_property=True),
     _collection("indexes", _READ, is_property=True),
-    _collection("evolve", _WRITE, **_DDL),
+    _collection("evolve", _WRITE, _is_prepared=True, **_DDL),
     _collection("migrate_types", _WRITE, _ends_handles=True, **_DDL),
-    _collection("create_index", _WRITE, **_DDL),
+    _collection("create_index", _WRITE, _is_prepared=True, **_DDL),
     _collection("drop_index", _WRITE, removes=True, **_DDL),
     # Job queues, as in JobStore
     _queue("put", _WRITE),

@@ -281,7 +281,7 @@ class ReplicatedBackend(RpcBackend):
         if call.method.name == "backfill":  # enters the log as an update, which all releases have
             return HANDLERS["backfill"](handle, session, *call.args)
         in_batches = call.method.writes_documents and "batch_size" in call.kwargs
-        if in_batches or call.method.name in ("create_index", "evolve"):  # several entries
+        if in_batches or call.method._is_prepared:  # several entries
             return call.method.invoke(handle, *call.args, **call.kwargs)
         return self.send(call.method, handle, call.args, call.kwargs, session)
 

@@ -31,7 +31,6 @@ from velocity.py.embedded.collection import EmbeddedCollection, direct
 from velocity.py.embedded.copies import reject_copy_name
 from velocity.py.embedded.metadata import SHARD, mark_unsharded, pack_definition, read_metadata
 from velocity.py.embedded.opening import close_handle, open_handle
-from velocity.py.embedded.write_feed import EngineWriteFeed, WriteFeed
 from velocity.py.language.workspace import Workspace
 from velocity.py.monitoring.status import Monitoring
 from velocity.py.platform.cgroup import machine_memory, memory_limit
@@ -44,6 +43,7 @@ if TYPE_CHECKING:
     from velocity.py.api.watch import MakeEvent, Watch
     from velocity.py.backup.create import BackupReport, Summary
     from velocity.py.embedded import follower, snapshot
+    from velocity.py.embedded.write_feed import WriteFeed
     from velocity.py.records.change_event import ChangeEvent
     from velocity.py.records.index_info import IndexDefinition, IndexInfo
     from velocity.py.schema.definition import Schema
@@ -356,6 +356,8 @@ class EmbeddedBackend(Backend):
         return ChangeReader(collection, since, position, filter, make, base=base)
 
     def write_feed(self) -> WriteFeed:
+        from velocity.py.embedded.write_feed import EngineWriteFeed
+
         return EngineWriteFeed(self.engine, self.admin.sequence_base)
 
     def _last_sequence(self) -> int:

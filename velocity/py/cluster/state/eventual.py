@@ -313,7 +313,7 @@ class EventualDatabase(VelocityDB):
         """The handle of a collection, for calls of the core."""
         return direct(self[name])
 
-    def find(self, name: str, number: int) -> EmbeddedCollection | None:
+    def documents_of(self, name: str, number: int) -> EmbeddedCollection | None:
         """Like `documents`, unless the collection of that number does not exist here."""
         return self.documents(name) if self.backend.numbers.get(name) == number else None
 

@@ -74,7 +74,7 @@ class DocumentStateMachine:
         open_copy = partial(self._open, name="")
         self.snapshots = Snapshots(data_dir, self.replica, self.eventual, open_copy)
         self._arranged = CatalogCursor(self.replica.engine)  # at the last `arrange`
-        self.replica.find_eventual = self.eventual.find
+        self.replica.find_eventual = self.eventual.documents_of
         self._follow_catalog()
         if not self.merger.applied[0]:
             self._import_existing()
