@@ -182,6 +182,7 @@ class Server:
         self._core.stop()
         for client in self._clients.all():
             client.session.close()  # ends blocked calls
+        self._idle_watches.close()  # answers the requests of the watches that are now closed
         RunningQueries.stop_all([each.guard.queries for each in self._clients.all()])
         self._core.join()
         with self._lock:
