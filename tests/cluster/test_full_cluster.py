@@ -154,6 +154,32 @@ def test_a_full_cluster_serves_all_that_frees_space_also_after_a_restart(start, 
     cluster.agree()
 
 
+def test_an_index_or_a_migration_that_exceeds_the_free_space_is_refused(start):
+    cluster = start()
+    texts = cluster.nodes["n1"].create_collection("texts", consistency="strong")
+    for first in range(0, 36_000, 1000):
+        texts.put_many({f"t{first + n}": {"text": os.urandom(500).hex()} for n in range(1000)})
+    fill(load(cluster.nodes["n1"], 0).put_many, counts=[256])
+    for change in (
+        lambda: texts.create_index("text"),
+        lambda: texts.migrate_types({"n": "decimal"}),
+    ):
+        with pytest.raises(StorageError, match="disk space in the cluster"):
+            change()
+    assert not texts.indexes and texts.delete("t0")
+    cluster.nodes["n1"].drop_collection("files")
+    accepts_again(texts)
+
+
+def test_expiry_frees_a_full_cluster(start):
+    cluster = start()
+    files = load(cluster.nodes["n1"], 0)
+    fill(lambda documents: files.put_many(documents, ttl=20), counts=[32])
+    eventually(lambda: len(files) == 0, every=0.5)
+    accepts_again(files)
+    cluster.agree()
+
+
 def test_scattered_deletes_make_room_without_a_call_of_compact(start):
     files = start().nodes["n1"].create_collection("files", consistency="strong")
     fill(files.put_many)

@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence, Sized
 from contextlib import suppress
-from itertools import islice
 from typing import Any
 
 from velocity._core.document import Document
@@ -27,7 +26,6 @@ DOCUMENT_MAX = 16 << 20  # bytes
 RECORD = 64  # bytes of a record or a tombstone besides its id and its fields
 INDEX_ENTRY = 16  # likewise, besides its id and its key
 FEW = 16  # documents, whose defaults and index entries are left to the reserve
-SAMPLES = 256  # documents from which the keys of an index are estimated
 LOOKUPS = 64  # documents that are read at once
 
 Write = tuple[str, str, Any, Any]  # the kind of an `Op`, a collection's name, an id and fields
@@ -51,9 +49,7 @@ def of_call(
     if row.by_id == "many" and isinstance(first, Sized):
         return RECORD * len(first) if row.removes else of_documents(node, name, len(first))
     if method == "create_index":
-        return _read(
-            node, name, lambda it: 0 if args[3] in index_names(it) else _of_index(it, first)
-        )
+        return _read(node, name, lambda it: 0 if args[3] in index_names(it) else _of_index(it))
     if method == "evolve" and isinstance(first, Schema):
         return _read(node, name, lambda it: _of_schema(it, first))
     return RECORD
@@ -133,12 +129,9 @@ def _is_covered(node: Node, count: int) -> bool:
     return count * DOCUMENT_MAX <= node.space.least_reserve // 4
 
 
-def _of_index(collection: EmbeddedCollection, fields: Any) -> int:
-    paths = [fields] if isinstance(fields, str) else fields
-    names = {str(each).lstrip("-").partition(".")[0] for each in paths}
-    sample = list(islice(collection.scan(), SAMPLES))
-    keys = sum(len(it.id) + _size_of([it.get(name) for name in names]) for it in sample)
-    return len(collection) * (INDEX_ENTRY + keys // max(len(sample), 1))
+def _of_index(collection: EmbeddedCollection) -> int:
+    """The keys are unknown, but each step of the build is admitted against the space left."""
+    return len(collection) * INDEX_ENTRY
 
 
 def _of_schema(collection: EmbeddedCollection, schema: Schema) -> int:
@@ -147,7 +140,7 @@ def _of_schema(collection: EmbeddedCollection, schema: Schema) -> int:
     added = {name: value for name, value in _defaults(schema).items() if name not in before}
     indexed = [each.name for each in schema if each.indexed or each.unique]
     known = {each.name for each in collection.schema or () if each.indexed or each.unique}
-    indexes = sum(_of_index(collection, name) for name in indexed if name not in known)
+    indexes = sum(_of_index(collection) for name in indexed if name not in known)
     return indexes + len(collection) * _size_of(added)
 
 
