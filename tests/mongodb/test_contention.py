@@ -7,6 +7,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
+from importlib import import_module
 
 import pyarrow
 import pymongo
@@ -73,11 +74,26 @@ class Rival:
         return False
 
     def _write(self):
-        update = {"$inc": {self._field: 1, "_v.v": 1, "_v.m": 1}}
         with self._client.start_session() as session, suppress(pymongo.errors.OperationFailure):
             with session.start_transaction():
-                self._documents.update_many({}, update, session=session)
+                self._change(session)
             self.writes += 1
+
+    def _change(self, session):
+        update = {"$inc": {self._field: 1, "_v.v": 1, "_v.m": 1}}
+        self._documents.update_many({}, update, session=session)
+
+
+class Remover(Rival):
+    """Inserts a document after a read that has missed it, and deletes it after one that has not."""
+
+    def __init__(self, rival, stored):
+        super().__init__(rival._relay, rival._client)
+        self._stored = stored
+
+    def _change(self, session):
+        if not self._documents.delete_many({}, session=session).deleted_count:
+            self._documents.insert_one(self._stored, session=session)
 
 
 @pytest.fixture(scope="module", params=["router", "replica_set"])
@@ -259,6 +275,32 @@ def test_the_calls_of_a_queue_finish(relayed):
     assert queue.counts()["done"] == 2 and queue.get(second.id).body == "again"
     lock = db.lock("report", lease=HOUR)
     assert lock.acquire(DEADLINE, renew=False) and contended(lock.release, lock._locks())
+
+
+@pytest.mark.parametrize("is_typed", [False, True])
+def test_an_upsert_finishes_though_a_rival_inserts_and_deletes_its_document(relayed, is_typed):
+    db, rival = relayed
+    products = stocked(db["unique"])
+    remover = Remover(rival, products._source.documents.find_one())
+    products.clear()
+    with remover.against(products):
+        (typed(db, products) if is_typed else products).update("tea", [{"$set": NINE}], upsert=True)
+    assert products["tea"].to_dict() == NINE and remover.writes
+
+
+def test_a_member_of_a_huey_chord_is_counted_though_a_rival_writes_the_counter(relayed):
+    huey_package = pytest.importorskip("huey")
+    rival = relayed[1]
+    huey = import_module("velocity.huey").VelocityHuey("app", url=rival._relay.url, lease=HOUR)
+    with huey.storage.db as db:
+        task = huey.task()(lambda value: value)
+        result = huey.enqueue(huey_package.chord([task.s(1), task.s(2)], task))
+        huey.execute(huey.dequeue())
+        last = huey.dequeue()
+        with rival.against(db["huey_app_counters"]):
+            huey.execute(last)
+        huey.execute(huey.dequeue())
+        assert result() == [1, 2] and rival.writes
 
 
 def test_a_transaction_locks_all_its_collections_at_once(relayed):

@@ -25,8 +25,8 @@ from velocity._core.usage import (
     check_update,
     forwarder,
 )
-from velocity.py.api.attempts import Attempts
 from velocity.py.api.collection import Collection, Filter, Level, Objects
+from velocity.py.api.filtered_writes import APPLICATION_LEASE
 from velocity.py.api.methods import Timeout
 from velocity.py.api.operand_checks import open_checks
 from velocity.py.api.revisions import check_request_alone
@@ -325,14 +325,14 @@ class TypedDocuments(PymongoRemedies, Generic[T]):
             write = partial(self._update_validated, self._validator(fields))
 
         def run() -> int:
-            attempts = Attempts("update")  # without a lock, because the type's own code runs
-            while attempts.begin():  # exactly one of these calls takes effect
-                with suppress(*[NotFoundError] if upsert else []):
-                    return write(key, update, **given({"array_filters": filters, **options}))
-                change = read_update(update, None, filters, self._binding.form.native_types)
-                new = self._completed(new_document({ID: key}, change))
-                with suppress(DuplicateKeyError):
-                    return int(self._method("insert")(key, new, **given(options)))
+            with self._collection._attempts("update", APPLICATION_LEASE) as attempts:
+                while attempts.begin():  # exactly one of these calls takes effect
+                    with suppress(*[NotFoundError] if upsert else []):
+                        return write(key, update, **given({"array_filters": filters, **options}))
+                    change = read_update(update, None, filters, self._binding.form.native_types)
+                    new = self._completed(new_document({ID: key}, change))
+                    with suppress(DuplicateKeyError):
+                        return int(self._method("insert")(key, new, **given(options)))
 
         return self._steps(run)
 

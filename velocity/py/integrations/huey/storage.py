@@ -19,7 +19,7 @@ from huey.constants import EmptyData
 from huey.storage import BaseStorage
 
 import velocity
-from velocity.py.api.attempts import Attempts
+from velocity.py.api.attempts import ATTEMPTS_MAX
 from velocity.py.api.queue.outages import FULL, with_resends
 from velocity.py.integrations.databases import database
 from velocity.py.integrations.levels import strong_collection
@@ -159,21 +159,20 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
         return True
 
     def _transact(self, write: Write, job: velocity.Job | None) -> None:
-        attempts = Attempts("the commit")
-        while attempts.begin():
-            try:
-                with self.db.transaction() as tx:
-                    write(tx)
-                    if job is not None:
-                        tx.done(job)
-                return
-            except velocity.ConflictError:
-                pass
-            if job is not None and not job.extend():
-                if job.lost:
-                    _report_lost(job)
-                    return
-                job = None  # its task has completed it, in a transaction of its own
+        def write_and_complete(tx: velocity.Transaction) -> None:
+            write(tx)
+            if job is not None:
+                tx.done(job)
+
+        try:
+            self.db.run_transaction(write_and_complete, max_attempts=ATTEMPTS_MAX, timeout=None)
+        except velocity.ConflictError:
+            if job is None or job.extend():
+                raise
+            if job.lost:
+                _report_lost(job)
+            else:  # its task has completed it, in a transaction of its own
+                self._transact(write, None)
 
     def enqueue_once(self, key: str, prepare: Callable[[], tuple[bytes, float | None]]) -> None:
         """Add the task that `prepare` returns, unless this key was used in the last hour."""
