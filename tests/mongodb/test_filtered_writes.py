@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 
 import pymongo
 import pytest
 
 import velocity
 from support.interleaving import after
-from support.mongodb import TIMEOUT
+from support.mongodb import TIMEOUT, connect_impatiently
+from velocity.py.api.attempts import OPTIMISTIC_MAX
 from velocity.py.mongodb.reads.queries import Query
 from velocity.py.mongodb.writes import locking
 
@@ -51,6 +53,45 @@ def increment(other, id="a"):
 
 def numbers(jobs):
     return {each.id: each["n"] for each in jobs.scan()}
+
+
+@contextlib.contextmanager
+def locked_on_demand(other):
+    """Yield a function that keeps a document locked in a transaction, which never commits."""
+    documents = other["jobs"]._source.documents
+    with documents.database.client.start_session() as session:
+        session.start_transaction()
+        yield lambda: documents.update_one({"_id": "a"}, {"$inc": {"n": 1}}, session=session)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("call", CALLS)
+def test_conflicts_end_at_the_timeout(url, jobs, other, call):
+    with connect_impatiently(url) as db, locked_on_demand(other) as lock:
+        with (
+            after_each_search(increment(other), lock),
+            pytest.raises(
+                velocity.ConflictError, match="timeout of .* Nothing was changed.* batch_size"
+            ),
+        ):
+            CALLS[call](db["jobs"])
+    assert jobs.count(WAITING) == 4
+
+
+@pytest.mark.slow
+def test_a_transaction_that_cannot_get_its_lock_ends_with_a_conflict(url, jobs, other):
+    attempts = itertools.count(1)
+
+    def conflict(tx):
+        if next(attempts) > OPTIMISTIC_MAX:
+            lock()
+        tx.update("jobs", "a", {"n": tx.get("jobs", "a")["n"] + 10})
+        increment(other)()
+
+    with connect_impatiently(url) as db, locked_on_demand(other) as lock:
+        with pytest.raises(velocity.ConflictError, match="another transaction is writing"):
+            db.run_transaction(conflict, max_attempts=OPTIMISTIC_MAX + 1)
+    assert jobs["a"]["n"] == OPTIMISTIC_MAX
 
 
 def test_an_update_succeeds_though_a_match_changes_after_every_search(jobs, other):

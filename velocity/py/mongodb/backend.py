@@ -348,7 +348,8 @@ class MongoBackend(StorageBackend):
     @contextmanager
     def _batch_lock(self, batch: Sequence[Op]) -> Iterator[None]:
         """A document with a condition needs no lock, because its change fails the batch anyway."""
-        with locking.holding(self._read_lock(None), _unconditional(batch)) as lock:
+        new = DocumentLock(self.connection, self.source, None, may_conflict=False)
+        with locking.holding(new, _unconditional(batch)) as lock:
             if any(kind in SEARCH_CONDITIONS for kind, *_ in batch):
                 lock.require_snapshot()
             yield

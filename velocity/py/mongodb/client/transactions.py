@@ -112,7 +112,8 @@ def _repeat(attempt: Callable[[float], bool], seconds: float, writes: bool = Tru
             if not is_aborted or expiries == EXPIRIES_MAX or now + 2 * backoff >= deadline:
                 if not writes:
                     raise UnavailableError(str(error), "not-applied") from error.__cause__
-                raise _given_up(conflict or error, seconds, expiries) from error
+                cause = error if expiries else conflict or error
+                raise _given_up(cause, seconds, expiries) from cause
         held_locks.release()  # they may be the cause
         # Rivals that have each locked one shard all fail, until their attempts stop overlapping.
         slowness = max(1, (now - began) / ATTEMPT_USUAL)
@@ -132,6 +133,11 @@ def _given_up(cause: UnavailableError, seconds: float, expiries: int) -> Unavail
             f"timeout of velocity.connect. {cause}"
         )
     return UnavailableError(message, "not-applied")
+
+
+def is_contention(error: UnavailableError) -> bool:
+    """Whether a transaction was given up because other writers had its documents."""
+    return getattr(error.__cause__, "server_code", None) == WRITE_CONFLICT
 
 
 def _attempt(

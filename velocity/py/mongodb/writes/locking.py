@@ -17,7 +17,7 @@ from typing import TypeVar
 
 from pymongo.client_session import ClientSession
 
-from velocity._core.errors import SchemaError
+from velocity._core.errors import ConflictError, SchemaError, UnavailableError
 from velocity.py.mongodb.client import transactions
 from velocity.py.mongodb.client.connection import Connection
 from velocity.py.mongodb.client.errors import AbortedError
@@ -56,16 +56,23 @@ def current(source: Source) -> DocumentLock | None:
 class DocumentLock:
     """The lock of one call, which ends with its commit.
 
+    If other writers abort its transaction until the time limit, it ends with a ConflictError.
+
     Args:
         connection: The connection of the collections.
         source_of: Returns a collection by its number.
         lease: The seconds after which it ends anyway. None means no limit.
+        may_conflict: False for an unconditional write, which raises UnavailableError instead.
     """
 
     def __init__(
-        self, connection: Connection, source_of: Callable[[int], Source], lease: float | None
+        self,
+        connection: Connection,
+        source_of: Callable[[int], Source],
+        lease: float | None,
+        may_conflict: bool = True,
     ) -> None:
-        self.connection, self._source_of = connection, source_of
+        self.connection, self._source_of, self._may_conflict = connection, source_of, may_conflict
         self._lease = lease and min(lease, connection.timeout * LEASE_SHARE)
         self._wanted: dict[int, set[str]] = {}  # the ids in each collection that it covers
         self._held: dict[int, set[str]] = {}
@@ -166,7 +173,7 @@ class DocumentLock:
 
         documents = sum(map(len, self._wanted.values()))
         seconds = transactions.time_limit(self.connection, documents)
-        with self._guard:
+        with self._guard, self._contending():
             if self.has_ended:
                 return
             held_locks.discard(self)  # a conflict releases only the thread's other locks
@@ -182,6 +189,16 @@ class DocumentLock:
                 self._start_lease()
             if is_open and threading.get_ident() == self._owner:
                 held_locks.add(self)
+
+    @contextmanager
+    def _contending(self) -> Iterator[None]:
+        try:
+            yield
+        except UnavailableError as error:
+            if not (self._may_conflict and transactions.is_contention(error)):
+                raise
+            self.has_ended = True  # or each further attempt could take as long
+            raise ConflictError(f"{error}. Nothing was changed", remedy="Retry the call") from error
 
     def _new_session(self) -> ClientSession:
         self._is_snapshot = self._needs_snapshot
@@ -213,7 +230,8 @@ class DocumentLock:
         with self._guard:
             session, self._session = self._session, None
             self.release()
-        is_committed = transactions.run(self.connection, work, seconds, session=session)
+        with self._contending():
+            is_committed = transactions.run(self.connection, work, seconds, session=session)
         self.has_ended |= is_committed
         return is_committed
 
