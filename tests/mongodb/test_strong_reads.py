@@ -10,7 +10,8 @@ import pymongo
 import pytest
 
 import velocity
-from support.mongodb import TIMEOUT, connect_impatiently, new_servers
+from support.mongodb import TIMEOUT, connect_impatiently, new_database, new_servers
+from support.mongodb_traffic import exchanged
 from support.queues import HOUR
 
 INTERVAL = 500  # milliseconds between the periodic flushes, which is MongoDB's maximum
@@ -76,6 +77,33 @@ def test_a_strong_read_does_not_wait_for_the_periodic_flush(slow_journals, name)
         if (excess := sorted(reads)[-2] - 4 * max(writes)) < INTERVAL / 2000:
             break
     assert excess < INTERVAL / 2000
+
+
+def test_a_set_of_one_member_serves_a_strong_get_in_one_round_trip(replica_set):
+    with new_database(replica_set) as url, velocity.connect(url, timeout=TIMEOUT) as db:
+        strong = db.create_collection("strong", consistency="strong")
+        strong.put("a", {"n": 1})
+        with exchanged() as seen:
+            assert strong["a"]["n"] == 1 and "a" in strong and strong.get("missing") is None
+    assert (seen.names, seen.concerns) == (["find"] * 3, {"majority"})
+
+
+@pytest.mark.slow
+def test_a_strong_get_notices_that_the_set_has_grown_before_the_driver_does():
+    with new_servers() as servers:
+        [port], [added] = servers.replica_set("rs"), servers.members("rs")
+        servers.client(added).close()
+        rarely = f"serverMonitoringMode=poll&heartbeatFrequencyMS={1000 * HOUR}"
+        url = f"mongodb://127.0.0.1:{port}/shop?{rarely}"
+        with velocity.connect(url, timeout=TIMEOUT) as db, servers.client(port) as client:
+            db.create_collection("strong", consistency="strong").put("a", {"n": 1})
+            configuration = client.admin.command("replSetGetConfig")["config"]
+            configuration["version"] += 1
+            configuration["members"].append({"_id": 1, "host": f"127.0.0.1:{added}"})
+            client.admin.command("replSetReconfig", configuration)
+            with exchanged() as seen:
+                assert db["strong"]["a"]["n"] == 1
+    assert seen.names == ["find", "find", "commitTransaction"]
 
 
 @pytest.mark.slow

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import AbstractContextManager
 from itertools import islice
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from pymongo.client_session import ClientSession
 
@@ -18,12 +18,10 @@ from velocity.py.mongodb.client.read_time import Latest
 from velocity.py.mongodb.definitions.catalog import Catalog
 from velocity.py.mongodb.definitions.definition import Definition, keys_name
 from velocity.py.mongodb.layout import Stored, decode_record, id_range, unexpired
-from velocity.py.mongodb.reads import journals
+from velocity.py.mongodb.reads import journals, sole_member
 from velocity.py.mongodb.reads.sizes import count_live
 from velocity.py.mongodb.reads.states import ReadState
 from velocity.py.storage.primitives import Record
-
-T = TypeVar("T")
 
 IDS_MAX = 1000  # in one query
 METADATA = {f"_v.{name}": 1 for name in "vcme"}  # the projection for a record without fields
@@ -136,8 +134,10 @@ class Source(NamedTuple):
     def read(self, ids: Sequence[str], projection: Stored | None = None) -> list[Record]:
         """Return the records with these ids, including expired ones, in any order."""
         if len(ids) == 1:
-            record = self.linearized(lambda source: source._read_one(ids[0], projection))
-            return [] if record is None else [record]
+            is_plain = self.session is None and self.pinned is None and not self.is_tentative
+            is_strong = is_plain and self.definition.is_strong
+            find = self._read_linearizably if is_strong else self._read_one
+            return list(map(decode_record, find(ids[0], projection)))
         records: list[Record] = []
         for at in range(0, len(ids), IDS_MAX):
             some = ids[at : at + IDS_MAX]
@@ -154,16 +154,17 @@ class Source(NamedTuple):
                 records += map(decode_record, found)
         return records
 
-    def linearized(self, read: Callable[[Source], T]) -> T:
-        """Call `read` for one document, so that it is linearizable if the level requires that.
-
-        The read concern "linearizable" can wait for the periodic flush of the journal, whereas the
-        commit of a transaction requests one.
-        """
-        is_plain = self.session is None and self.pinned is None and not self.is_tentative
-        if not is_plain or not self.definition.is_strong:
-            return read(self)
-        return transactions.read(self.connection, lambda own: read(self._replace(session=own)))
+    def _read_linearizably(self, id: str, projection: Stored | None) -> list[Stored]:
+        """The read concern "linearizable" can wait for the periodic flush of the journal, whereas
+        the commit of a transaction requests one."""
+        connection = self.connection
+        with self.call():  # one time limit for both
+            found = sole_member.find(connection, self.definition.stored_name, id, projection)
+            if found is not None:
+                return found
+            return transactions.read(
+                connection, lambda own: self._replace(session=own)._read_one(id, projection)
+            )
 
     def _by_id(self, documents: StoredCollection) -> StoredCollection:
         """A tentative read needs no snapshot, for which a router can wait on an idle shard."""
@@ -178,11 +179,11 @@ class Source(NamedTuple):
             self.confirm()
         return [record for record in records if record.is_live(now)]
 
-    def _read_one(self, id: str, projection: Stored | None) -> Record | None:
+    def _read_one(self, id: str, projection: Stored | None) -> list[Stored]:
         with self.call():
             documents = self._by_id(self.documents_at("majority"))
             stored = documents.find_one({"_id": id}, projection, session=self.session)
-        return None if stored is None else decode_record(stored)
+        return [] if stored is None else [stored]
 
     def page(
         self, low: bytes, high: bytes | None, reverse: bool, limit: int, *, ids: bool = False
