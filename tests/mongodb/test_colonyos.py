@@ -55,6 +55,12 @@ def names(commands):
     return [next(iter(command)) for command in commands]
 
 
+def is_flush(command):
+    """Whether it begins the transaction that makes shards of one member flush their journals."""
+    reads_one_id = (command.get("limit"), command.get("projection")) == (1, {"_id": 1})
+    return reads_one_id and "startTransaction" in command and not command["filter"]
+
+
 def fill_large_colony(adapter):
     fill_colony(adapter, COLONY)
     fill_colony(adapter, "other")
@@ -98,14 +104,15 @@ def test_claims_count_nothing_and_read_by_index(adapter):
     assert plan["documents_examined"] <= 2, plan
     with recorded() as commands:
         selected = claim(adapter)
-    assert names(commands) == ["findAndModify", "find"]
+    assert names(commands) == ["findAndModify", "find", "commitTransaction", "find"]
+    assert is_flush(commands[1])
     adapter.add_workflow(COLONY, WorkflowSpec(COLONY, [spec(nodename="n", priority=1)]))
     with recorded() as commands:
         in_graph, plain = (adapter.assign_process(COLONY, "e") for _ in range(2))
     assert in_graph.processgraphid and selected.spec.env == plain.spec.env == {"k": "v"}
     assert not {"count", "aggregate", "distinct"} & set(names(commands))
     for command in commands:
-        if "find" in command:  # `_v` has only the condition on expiry
+        if "find" in command and not is_flush(command):  # `_v` has only the condition on expiry
             assert [name for name in command["filter"] if not name.startswith("_v")], command
 
 
