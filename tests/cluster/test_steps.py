@@ -15,6 +15,7 @@ from support.waiting import DEADLINE, attempts, eventually
 pytestmark = pytest.mark.slow
 
 COUNT = 40_000
+UNINDEXABLE = "x" * 5000
 SCHEMA = velocity.Schema("users").add_field("n", "int", indexed=True)
 SCHEMA.add_field("plan", "string", default="free")
 
@@ -82,6 +83,41 @@ def test_a_rejected_change_leaves_nothing(nodes):
         with pytest.raises(velocity.UniqueError):
             users.put("twin", {"n": 7})
     nodes.wait_until_replicas_agree()
+
+
+def indexes_building(db):
+    db["users"].get("u1")  # the node has applied the earlier entries
+    return db.stats().extra["indexes_building"]
+
+
+def test_a_failed_build_ends_on_the_nodes_that_have_not_met_its_cause(nodes):
+    caller, other = nodes.followers()
+    with nodes.connect(other) as db, nodes.connect(caller) as own:
+        users = filled(db)
+        users.put_many({f"long{n}": {"n": UNINDEXABLE} for n in range(20)})
+        db.cluster.resync(caller)  # which gives its documents another order
+        with pytest.raises(velocity.SchemaError, match="long"):
+            own["users"].create_index("n")
+        assert indexes_building(db) == 0
+
+
+def test_a_build_does_not_fail_for_a_document_that_ended_an_abandoned_one(nodes):
+    failing, other = nodes.followers()
+
+    def build():
+        with nodes.connect(failing, timeout=2) as own, suppress(velocity.UnavailableError):
+            own["users"].create_index("n")
+
+    with nodes.connect(other) as db, ThreadPoolExecutor(1) as pool:
+        users = filled(db, count=3 * COUNT)
+        pool.submit(build)
+        eventually(lambda: indexes_building(db) or users.indexes)
+        nodes.kill(failing)
+        with suppress(velocity.SchemaError):  # the build may have finished
+            users.put("long", {"n": UNINDEXABLE})
+        users.delete("long")
+        users.create_index("n")
+        assert users.indexes[0].entries == 3 * COUNT
 
 
 def test_programs_that_start_together_make_the_same_changes(nodes):

@@ -31,7 +31,7 @@ from velocity.py.records.enums import Consistency
 from velocity.py.schema.definition import Schema
 from velocity.py.values.clock import applied_time
 
-PREPARE_INDEX, PREPARE_SCHEMA = "_prepare_index", "_prepare_schema"
+PREPARE_INDEX, PREPARE_SCHEMA, ABANDON = "_prepare_index", "_prepare_schema", "_abandon"
 FILL, END_FILL, REMOVE_EXPIRED = "_fill", "_end_fill", "_remove_expired"
 LEASE = 15_000_000_000  # ns for which a preparation outlives its last step
 FILL_LEASE = 5.0  # seconds without a step, after which the leader continues a fill
@@ -55,7 +55,9 @@ class Progress(NamedTuple):
 
 
 class Steps:
-    """The steps on one open replica. All methods but `list_expired` belong to the applying thread.
+    """The steps on one open replica.
+
+    All methods but `list_expired` and `has_check` belong to the applying thread.
 
     Attributes:
         are_enabled: Whether the cluster's protocol version has steps.
@@ -76,6 +78,7 @@ class Steps:
         self.operations: dict[str, Callable[..., Any]] = {
             PREPARE_INDEX: self._prepare_index,
             PREPARE_SCHEMA: self._prepare_schema,
+            ABANDON: self._abandon,
             FILL: self._fill,
             END_FILL: self._end_fill,
             REMOVE_EXPIRED: self._remove_expired,
@@ -87,10 +90,10 @@ class Steps:
         def begin(preparation: Preparation) -> None:
             preparation.add_indexes([indexes.definition_of({**index})])
 
-        return self._step(self._find(named), _key(PREPARE_INDEX, named, index), begin)
+        return self._step(self._find(named), _key(named, index), begin)
 
     def _prepare_schema(self, named: Any, schema: Schema | None) -> Progress:
-        collection, key = self._find(named), _key(PREPARE_SCHEMA, named, schema)
+        collection, key = self._find(named), _key(named, schema)
         if evolve.has_schema(collection, schema):
             return Progress(Stage.DONE)
         needs_check = collection.consistency is not Consistency.EVENTUAL
@@ -132,13 +135,22 @@ class Steps:
             return Progress(Stage.DONE, error.with_traceback(None))
         return Progress(Stage.BEGUN if is_first else Stage.MORE)
 
+    def _abandon(self, named: Any, definition: Any) -> None:
+        """Discard a preparation that has failed on its caller's node, which was further ahead."""
+        if (key := _key(named, definition)) in self._preparations:
+            self._discard(key)
+
+    def has_check(self) -> bool:
+        """Whether the check of a schema is in progress, for which that of another would wait."""
+        return any(each.change for each in list(self._preparations.values()))
+
     def _discard(self, key: bytes) -> None:
         self._preparations.pop(key).close()
 
     def discard_unused(self, now: int) -> None:
         """Discard the preparations that are spent or abandoned. Call it between entries."""
         for key, each in list(self._preparations.items()):
-            if each.is_spent or now - each.used_at > LEASE:
+            if each.is_spent or abs(now - each.used_at) > LEASE:  # the clock may step back
                 self._discard(key)
 
     def discard_all(self) -> None:

@@ -14,14 +14,15 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.cluster.node.admission import admit, admitted
 from velocity.py.cluster.node.node import CALL_MAX
+from velocity.py.cluster.node.proposals import EXPIRE
 from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.state.steps import (
+    ABANDON,
     END_FILL,
     FILL,
     PREPARE_INDEX,
     PREPARE_SCHEMA,
     REMOVE_EXPIRED,
-    Progress,
     Stage,
 )
 from velocity.py.cluster.writes.proposer import Proposer, named
@@ -33,7 +34,7 @@ from velocity.py.schema.definition import Schema
 from velocity.py.wire.values import call_encoder, encoded
 
 RESTARTS_MAX = 5
-WAIT = 0.05  # seconds between the steps that wait for the check of another schema
+WAIT = 0.05  # seconds between the entries that wait for the check of another schema
 SPARE_SHARE = 16  # one in so many steps is added, for nodes whose documents are not in memory
 FILL_COUNT, FILL_BYTES = 2048, 2 << 20  # a step of a fill ends after either
 
@@ -59,8 +60,16 @@ def _prepare(
     if not proposer.supports(capabilities.BOUNDED_STEPS):
         return
     message = _step(proposer, collection, method, definition)
-    starts = steps = 0
-    while (stage := _advance(proposer, message)) is not Stage.DONE:
+    starts = steps = failures = 0
+    while True:
+        stage, error = _propose(proposer, message)
+        if stage is Stage.DONE and error is None:
+            break
+        if error is not None:
+            _propose(proposer, _step(proposer, collection, ABANDON, definition))
+            if starts or failures:
+                raise error
+            failures += 1  # an earlier call may have begun it, and the cause may be gone
         starts += stage is Stage.BEGUN
         steps += stage is not Stage.WAITING
         if starts > RESTARTS_MAX:
@@ -72,20 +81,28 @@ def _prepare(
         if not is_essential:
             admit(proposer.node, len(message))
         if stage is Stage.WAITING:
-            time.sleep(WAIT)
+            _wait_for_check(proposer)
     for _ in range(steps // SPARE_SHARE):
-        _advance(proposer, message)
+        _propose(proposer, message)
 
 
-def _advance(proposer: Proposer, message: bytes) -> Stage:
-    """Propose a step of a preparation. Whatever becomes of it, the call has had no effect."""
+def _wait_for_check(proposer: Proposer) -> None:
+    """Wait until this node checks no schema.
+
+    Steps would renew the caller's preparation on other nodes, where that very check may be waiting
+    for it. Empty entries let both time out.
+    """
+    while proposer.node.replica.steps.has_check():
+        time.sleep(WAIT)
+        _propose(proposer, EXPIRE)
+
+
+def _propose(proposer: Proposer, message: bytes) -> Any:
+    """Propose an entry of a preparation. Whatever becomes of it, the call has had no effect."""
     try:
-        progress: Progress = proposer.propose(message, ())
+        return proposer.propose(message, ())
     except UnavailableError:
         raise proposer.node.unavailable("not-applied") from None
-    if progress.error is not None:
-        raise progress.error
-    return progress.stage
 
 
 def complete_fill(proposer: Proposer, collection: Collection) -> None:
