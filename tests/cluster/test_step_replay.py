@@ -17,6 +17,7 @@ from velocity.py.cluster.writes.steps import removal_of
 pytestmark = pytest.mark.slow
 
 COUNT = 10_000  # documents; several steps of a build
+SUSPECTS = 300  # invalid writes, which are more than a check remembers
 NAMED = "jobs", 2
 CURRENT = MEMBERS._replace(version=NEWEST_VERSION)
 NOTHING = call("_expire", on=None)
@@ -123,6 +124,24 @@ def test_a_prepared_index_is_adopted_and_an_abandoned_one_is_discarded(tmp_path)
         assert building() == 1 and one.replica.db["jobs"].indexes[0].entries == COUNT
         apply(one, [*log, (60, [NOTHING])])
         assert building() == 0
+
+
+def test_a_preparation_does_not_outlast_a_step_back_of_the_clock(tmp_path):
+    step, _ = schema_calls(velocity.Schema("jobs").add_field("n", "int", indexed=True))
+    with closing(Follower(tmp_path / "one")) as one:
+        apply(one, log := [*filled_log(), (3600, [step])])
+        assert one.replica.steps.has_check()
+        apply(one, [*log, (1, [NOTHING])])
+        assert not one.replica.steps.has_check()
+
+
+def test_a_check_that_had_to_start_again_many_times_does_not_fail_its_call(tmp_path):
+    step, evolve = schema_calls(velocity.Schema("jobs").add_field("n", "int"))
+    invalid = {f"{n:0250}": {"n": "text"} for n in range(SUSPECTS)}
+    flood = [on_jobs("put_many", invalid), on_jobs("delete_many", [*invalid])]
+    with closing(Follower(tmp_path / "one")) as one:
+        apply(one, [(0, [create("jobs"), *[step, *flood] * 16, evolve])])
+        assert one.replica.db["jobs"].schema is not None
 
 
 def test_a_duplicate_that_is_written_meanwhile_fails_the_build_and_not_the_write(tmp_path):

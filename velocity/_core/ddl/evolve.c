@@ -204,6 +204,7 @@ static vel_status check(search *s, uint64_t work, bool enforce, vel_index *const
 
 vel_status evolve_check(evolve_checker *k, vel_index *const *indexes, size_t count,
                         vel_buffer *report, vel_error *error) {
+    if (k->rounds) k->rounds = 1;  /* the result must not depend on evolve_check_some */
     return check(k, UINT64_MAX, true, indexes, count, report, error);
 }
 
