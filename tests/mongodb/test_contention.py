@@ -85,11 +85,18 @@ class Rival:
 
 
 class Remover(Rival):
-    """Inserts a document after a read that has missed it, and deletes it after one that has not."""
+    """Inserts a document after a call has missed it, and deletes it after one has found it.
+
+    A call that fails on a strong collection reads twice, because it confirms its first read.
+    """
 
     def __init__(self, rival, stored):
         super().__init__(rival._relay, rival._client)
         self._stored = stored
+
+    def _write(self):
+        if self._reads % 2 == 0:
+            super()._write()
 
     def _change(self, session):
         if not self._documents.delete_many({}, session=session).deleted_count:
