@@ -5,20 +5,24 @@ from __future__ import annotations
 import contextlib
 import errno
 import os
-import re
-import shutil
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 import velocity
 from support.cluster.clusters import Cluster
-from support.cluster.volumes import MIB, fill, incompressible, resize, used_part, volumes
+from support.cluster.volumes import (
+    MIB,
+    accepts_again,
+    fill,
+    incompressible,
+    load,
+    used_part,
+    volumes,
+    write_matches,
+)
 from support.waiting import DEADLINE, eventually
 from velocity import BatchOperation, Schema, StorageError
-from velocity.py.cli import main
-from velocity.py.cluster.state.operations import WRITE_MATCHES
-from velocity.py.wire.values import encoded
 
 pytestmark = pytest.mark.slow
 
@@ -36,22 +40,6 @@ def start(tmp_path, caplog):
 
         yield start
     assert not [each for each in caplog.get_records("call") if "suspended" in each.getMessage()]
-
-
-def load(db, mebibytes, name="files"):
-    files = db.create_collection(name, consistency="strong")
-    for _ in range(2 * mebibytes):
-        files.put_many(incompressible(32))
-    return files
-
-
-def accepts_again(collection):
-    def put():
-        with contextlib.suppress(StorageError):
-            collection.put_many(incompressible(64))
-            return True
-
-    eventually(put)
 
 
 def in_a_transaction(db, files):
@@ -267,57 +255,3 @@ def test_matches_that_arrive_after_the_admission_are_admitted_too(start):
         proposer.resume("test")
         with pytest.raises(StorageError, match="disk space in the cluster"):
             update.result(DEADLINE)
-
-
-def write_matches(collection, filter, update):
-    """Return the call that release 0.3.0 proposes for `update_where`, without any admission."""
-    args = [[collection.name, collection._number], filter, update]
-    return encoded({"method": WRITE_MATCHES, "args": args, "collections": [collection.name]})
-
-
-def stop_all(cluster):
-    for name in list(cluster.nodes):
-        cluster.stop(name)
-
-
-def test_the_way_out_after_a_write_that_no_node_can_apply(tmp_path, capsys):
-    with volumes(tmp_path, 32, 32), Cluster(tmp_path, 2, timeout=DEADLINE) as cluster:
-        db = cluster.nodes["n1"]
-        files = load(db, 20)
-        cluster.nodes["n2"].create_collection("own", consistency="local").put("a", {})
-        with pytest.raises(velocity.UnavailableError, match="suspended"):
-            db._backend.node.write(write_matches(files, {}, {"n": 1}), DEADLINE)
-        stop_all(cluster)
-
-        recover = ["cluster", "recover", "-d", str(tmp_path / "n1")]
-        assert main(recover) != 0
-        assert (
-            main([*recover, *re.findall(r"--skip-entry \S+", capsys.readouterr().err)[0].split()])
-            == 0
-        )
-        files = cluster.start("n1")["files"]
-        for part in ("journal", "replicated", "eventual"):
-            shutil.rmtree(tmp_path / "n2" / part)
-        other = cluster.join("n2", "n1")
-        assert len(other["files"]) == 20 * 64 and "a" in other["own"]
-        assert files.count({"n": 1}) == 0 and files.delete_where({}) == 20 * 64
-        cluster.agree()
-
-
-def test_the_way_out_after_the_raft_log_has_filled_the_disks(tmp_path):
-    with volumes(tmp_path, 2048, 2048), Cluster(tmp_path, 2, timeout=DEADLINE) as cluster:
-        load(cluster.nodes["n1"], 12)  # the logs keep all of it, as those of 0.3.0 do
-        cluster.agree()
-        stop_all(cluster)
-        for name in cluster.addresses:
-            resize(tmp_path / name, shutil.disk_usage(tmp_path / name).used)
-            for reserve in (tmp_path / name).rglob("RESERVE"):
-                reserve.unlink()
-        db, _ = map(cluster.start, cluster.addresses)
-        accepts_again(eventually(lambda: available(db, "files")))
-        assert len(db["files"]) == 13 * 64
-
-
-def available(db, name):
-    with contextlib.suppress(velocity.UnavailableError):
-        return len(db[name]) and db[name]

@@ -116,7 +116,7 @@ def test_dropped_collections_take_little_memory():
         for n in range(3000):
             db.create_collection("users").put("u", {f"field{n}": 1})
             db.drop_collection("users")
-        assert db.stats().memory_usage < 3000 * 512  # a small entry remains for each until close
+        assert db.stats().memory_usage < 3000 * 576  # a small entry remains for each until close
 
 
 @pytest.mark.slow

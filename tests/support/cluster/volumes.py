@@ -12,6 +12,9 @@ import pytest
 
 import velocity
 from support.conditions.full import MS_REMOUNT, Full, mount
+from support.waiting import eventually
+from velocity.py.cluster.state.operations import WRITE_MATCHES
+from velocity.py.wire.values import encoded
 
 MIB = 1 << 20
 _numbers = itertools.count()
@@ -52,3 +55,25 @@ def fill(put_many, size=16 << 10, counts=(32, 4, 1)):
                 put_many(incompressible(count, size))
                 stored += count
     return stored
+
+
+def load(db, mebibytes, name="files"):
+    files = db.create_collection(name, consistency="strong")
+    for _ in range(2 * mebibytes):
+        files.put_many(incompressible(32))
+    return files
+
+
+def accepts_again(collection):
+    def put():
+        with contextlib.suppress(velocity.StorageError):
+            collection.put_many(incompressible(64))
+            return True
+
+    eventually(put)
+
+
+def write_matches(collection, filter, update):
+    """Return the call that release 0.3.0 proposes for `update_where`, without any admission."""
+    args = [[collection.name, collection._number], filter, update]
+    return encoded({"method": WRITE_MATCHES, "args": args, "collections": [collection.name]})

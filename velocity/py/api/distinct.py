@@ -35,7 +35,7 @@ def distinct(collection: Collection, field: Any, filter: Mapping[str, Any] | Non
                 if (key := order_key(item)) not in found:
                     found[key] = item
                     meter.add((key, item))
-        return [copied(found[key]) for key in checked(in_order(found))]
+        return list(map(copied, map(found.get, checked(in_order(found)))))
     finally:
         if len(found) >= BLOCK:
             release(found)

@@ -88,13 +88,15 @@ class JoinTables:
             if database.has_native and not are_operands(database, name, values):
                 break
             filter = {path: {"$in": values}}
-            found = other._find_short(filter, None, 0, None)
-            if found is None:
-                if not database.is_indexed(name, path) and not self._take_scan():
-                    break
-                found = database.find(name, filter)
+            found: list[Document] | None = None
+            if (few := other._find_short(filter, None, 0, None)) is not None:
+                found = sorted(few, key=_id_of)
+            elif not database.is_indexed(name, path) and not self._take_scan():
+                break
+            elif (many := database.find(name, filter)) is not None:
+                found = in_order(many, _id_of)
             if found is not None:
-                evaluator.join(0, in_order(found, _id_of), exact)
+                evaluator.join(0, found, exact)
                 self._step = max(self._step, count + count // 4 + 1)
                 return count
             count = self._step = count // 2

@@ -12,6 +12,7 @@ from velocity._core.limits import check
 from velocity.py.api.attempts import Attempts
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
+from velocity.py.api.methods import METHODS
 from velocity.py.cluster.node.admission import admit, admitted
 from velocity.py.cluster.node.node import CALL_MAX
 from velocity.py.cluster.node.proposals import EXPIRE
@@ -26,9 +27,10 @@ from velocity.py.cluster.state.steps import (
     Stage,
 )
 from velocity.py.cluster.writes.proposer import Proposer, named
+from velocity.py.cluster.writes.validation import check_catalog_change
 from velocity.py.embedded import evolve
 from velocity.py.embedded.collection import direct
-from velocity.py.records.index_info import IndexDefinition
+from velocity.py.records.index_info import IndexDefinition, signed_fields
 from velocity.py.rpc.session import handle_of
 from velocity.py.schema.definition import Schema
 from velocity.py.wire.values import call_encoder, encoded
@@ -46,6 +48,8 @@ def prepare_index(
 
     An essential index is also built when the cluster is full.
     """
+    arguments = list(signed_fields(index.fields)), index.unique, index.where, index.name
+    check_catalog_change(METHODS["create_index"], collection, arguments, {})
     _prepare(proposer, collection, PREPARE_INDEX, index._asdict(), is_essential)
 
 
