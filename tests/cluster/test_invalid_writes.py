@@ -221,16 +221,16 @@ def test_eventual_collection_cannot_replace_an_internal_one(cluster, name):
 
 
 @pytest.mark.slow
-def test_eventual_document_that_is_too_large_for_one_node_is_skipped(cluster, caplog):
+def test_eventual_document_that_is_too_large_for_one_node_is_refused(cluster):
     one, other = cluster.nodes.values()
     logs = one.create_collection("logs", consistency="eventual")
     with pytest.raises(velocity.SchemaError):  # later names get longer numbers on this node
         other["logs"].put("a", {f"f{n}": 1 for n in range(500)} | {"last": object()})
     large = {"items": [{"k": 1}] * 100_000, "padding": bytes((16 << 20) - 550_000)}
-    logs.put_many([("large", large), ("small", {})])
+    with pytest.raises(velocity.SchemaError, match="with its field names"):
+        logs.put_many([("large", large), ("small", {})])
     logs.put("last", {})
-    eventually(lambda: other._backend.node.failure or list(other["logs"]) == ["last", "small"])
-    assert "has skipped a write" in caplog.text
+    eventually(lambda: list(other["logs"]) == ["last"])
 
 
 def with_thread(value):

@@ -37,6 +37,7 @@ from velocity.py.records.enums import Consistency
 from velocity.py.runtime.files import retry_interrupted, sync_directory
 from velocity.py.schema.definition import Schema
 from velocity.py.values.clock import fixed_time
+from velocity.py.wire.native_types import NATIVE_BIT
 
 DISCARDED = "discarded"  # the field of the marker in a replica without its documents
 Declared = tuple[int, str, int, bytes]  # the number, name, level and metadata of a collection
@@ -134,6 +135,11 @@ def _begin_history(engine: Engine) -> None:
         meta.update(APPLIED, {"first": None})
 
 
+def _id_of(collection: CollectionBase) -> int:
+    """Return the number that a backup has for a collection."""
+    return collection._number & ~NATIVE_BIT
+
+
 def _create_staged(directory: str) -> Engine:
     staging = f"{directory}.new"
     shutil.rmtree(staging, ignore_errors=True)
@@ -195,13 +201,13 @@ class ReplicaLoader:
         if number not in self._collections:
             self._free_name(engine, name)
             self._collections |= create_collections(engine, [declared], keep_numbers=True)
-            if self._collections[number]._number != number:
+            if _id_of(self._collections[number]) != number:
                 raise CorruptionError("the snapshot from the leader declares a collection too late")
 
     def _free_name(self, engine: Engine, name: str) -> None:
         """Rename the collection that had a name before the sender dropped or renamed it."""
         with suppress(NotFoundError):
-            self._rename(engine, CollectionBase(engine, name)._number, secrets.token_hex(16))
+            self._rename(engine, _id_of(CollectionBase(engine, name)), secrets.token_hex(16))
 
     def _rename(self, engine: Engine, number: int, name: str) -> None:
         engine.rename_collection(self._collections[number].name, name)

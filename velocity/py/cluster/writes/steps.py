@@ -55,6 +55,7 @@ def prepare_index(
 
 def prepare_schema(proposer: Proposer, collection: Collection, schema: Schema | None) -> None:
     """Like `prepare_index`, for the checks and the indexes of `evolve`."""
+    check_catalog_change(METHODS["evolve"], collection, [schema], {})
     _prepare(proposer, collection, PREPARE_SCHEMA, schema, False)
 
 
