@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import errno
 import os
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -166,6 +167,17 @@ def test_expiry_frees_a_full_cluster(start):
     eventually(lambda: len(files) == 0, every=0.5)
     accepts_again(files)
     cluster.agree()
+
+
+def test_the_removal_of_small_expired_documents_is_admitted_on_a_tiny_full_volume(start):
+    db = start([6]).nodes["n1"]
+    sessions, end = db.create_collection("sessions", consistency="strong"), time.time() + 6
+    sessions.create_index("n")
+    with contextlib.suppress(StorageError):
+        while (ttl := end - time.time()) > 0:
+            sessions.put_many({os.urandom(100).hex(): {"n": n} for n in range(300)}, ttl=ttl)
+    eventually(lambda: sessions.indexes[0].entries == 0, every=0.5)
+    accepts_again(sessions)
 
 
 def test_scattered_deletes_make_room_without_a_call_of_compact(start):

@@ -38,6 +38,7 @@ from velocity.py.wire.values import call_encoder, encoded
 RESTARTS_MAX = 5
 WAIT = 0.05  # seconds between the entries that wait for the check of another schema
 SPARE_SHARE = 16  # one in so many steps is added, for nodes whose documents are not in memory
+TOMBSTONES_RATIO = 4  # bounds their bytes besides the ids, for each byte of a step of expiry
 FILL_COUNT, FILL_BYTES = 2048, 2 << 20  # a step of a fill ends after either
 
 
@@ -185,7 +186,8 @@ def expire(proposer: Proposer) -> bool:
         return has_more
     if node.leader != node.name:
         return False
-    node.write(removal_of(listed), proposer.timeout)
+    with admitted(node, len(listed), TOMBSTONES_RATIO * len(listed), adds=False):
+        node.write(removal_of(listed), proposer.timeout)
     return has_more
 
 
