@@ -57,8 +57,7 @@ def names(commands):
 
 def is_flush(command):
     """Whether it begins the transaction that makes shards of one member flush their journals."""
-    reads_one_id = (command.get("limit"), command.get("projection")) == (1, {"_id": 1})
-    return reads_one_id and "startTransaction" in command and not command["filter"]
+    return "startTransaction" in command and command["filter"] == {"_id": {"$lt": ""}}
 
 
 def fill_large_colony(adapter):

@@ -16,6 +16,7 @@ from velocity.py.mongodb.client.connection import Connection
 from velocity.py.mongodb.layout import Stored
 
 MEMBERS_MIN = 3  # of a shard whose secondaries are a majority
+_NO_ID = {"_id": {"$lt": ""}}  # a range of hashed ids reaches every shard, and this one is empty
 
 _depends: WeakKeyDictionary[Connection, dict[str, bool]] = WeakKeyDictionary()
 
@@ -36,7 +37,7 @@ def flush(connection: Connection, stored_name: str, query: Stored) -> Timestamp:
     """Return a time after the acknowledged writes of a query's shards, which all have committed."""
 
     def visit(session: ClientSession) -> Timestamp:
-        connection.collection(stored_name).find_one(query, ["_id"], session=session)
+        connection.collection(stored_name).find_one(query or _NO_ID, ["_id"], session=session)
         assert session.cluster_time is not None
         time: Timestamp = session.cluster_time["clusterTime"]
         return time
