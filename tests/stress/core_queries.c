@@ -398,8 +398,8 @@ void *watch(void *argument) {
     while (status != VEL_E_CLOSED) {
         uint64_t floor, newest;
         watched at = {0};
-        status = changes_open(&changes, s->engine, s->users, CHANGES_NOW, UINT32_MAX, MODE_BLOCKING,
-                              &floor, &newest);
+        status = changes_open(&changes, s->engine, s->users, s->users, CHANGES_NOW, UINT32_MAX,
+                              MODE_BLOCKING, &floor, &newest);
         if (status) break;
         while (!status) {
             status = changes_read(&changes, &out, &count, &error);
