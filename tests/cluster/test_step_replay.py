@@ -178,6 +178,19 @@ def test_expiry_continues_after_a_restart_and_a_snapshot(tmp_path):
         assert [each.id for each in follower.replica.db["jobs"].scan()] == ["d1"]
 
 
+def test_expiry_outpaces_a_bulk_write_between_its_steps(tmp_path):
+    log = filled_log(ttl=5)
+    with closing(Follower(tmp_path / "one")) as leader:
+        apply(leader, log)
+        for step in range(1, 6):
+            leader.replica.set_clock(THEN + 10 * step * SECOND)
+            listed, _ = leader.replica.steps.list_expired()
+            documents = [(f"{step}/{n}", {}) for n in range(COUNT)]
+            log.append((10 * step, [removal_of(listed), on_jobs("put_many", documents, ttl=5)]))
+            apply(leader, log)
+        assert leader.replica.engine.stats()["expired"] == 5 * COUNT
+
+
 @pytest.mark.parametrize("listed", [b"\0", bytes(14), bytes(12) + b"\x05\0id"])
 def test_a_malformed_list_of_expired_documents_is_rejected(tmp_path, listed):
     with closing(Follower(tmp_path / "one")) as one:

@@ -43,6 +43,7 @@ typedef struct {
     uint64_t memory;      /* bytes of all heaps */
     uint64_t charged;     /* how many of them are charged to the slab's budget */
     int64_t next;         /* at most the `next` of any heap */
+    uint64_t added_at_list;  /* live and expired documents at the last reap_list, if it was full */
     uint32_t hand;        /* the collection that the flusher reaps next, as an index in `alive` */
     vel_expiry closed;    /* the empty heap that dropped collections share */
     int64_t closed_next;

@@ -18,6 +18,7 @@
 #define LIST_SIZE ((size_t)48 << 10)
 #define LIST_BYTES ((uint64_t)8 << 20)  /* of the records examined */
 #define LIST_ENTRIES 16384u             /* including stale ones */
+#define LIST_SCALE 16u                  /* multiplies them while a list keeps pace with writes */
 #define ITEM_HEAD 14u                   /* bytes of an item before its id */
 
 /* The entries that were taken from a collection's heap, and the deletes of their documents. */
@@ -288,10 +289,13 @@ vel_status engine_reap_ordered(vel_engine *e, vel_collection *only, int64_t now,
 typedef struct {
     vel_buffer *items;
     uint64_t bytes, entries;
+    int64_t owed;  /* the documents that it still needs to keep pace with the writes */
 } listing;
 
 static bool is_full(const listing *l) {
-    return l->items->size >= LIST_SIZE || l->bytes >= LIST_BYTES || l->entries >= LIST_ENTRIES;
+    uint64_t scale = l->owed > 0 ? LIST_SCALE : 1;
+    return l->items->size >= scale * LIST_SIZE || l->bytes >= scale * LIST_BYTES ||
+           l->entries >= scale * LIST_ENTRIES;
 }
 
 /* List the documents of an entry. *stale: it has none. */
@@ -310,6 +314,7 @@ static vel_status list_entry(reaper *r, expiry_entry entry, listing *l, bool *st
     }
     l->bytes += r->bytes;
     l->entries++;
+    l->owed -= (int64_t)count;
     *stale = !status && !count;
     return status;
 }
@@ -336,7 +341,9 @@ static vel_status list_collection(reaper *r, int64_t now, listing *l) {
 
 vel_status reap_list(vel_engine *e, int64_t now, vel_buffer *list, bool *more, vel_error *error) {
     vel_buffer due = {0};
+    uint64_t added = atomic_get_relaxed(&e->expiry.live) + atomic_get_relaxed(&e->expired_count);
     listing l = {.items = list};
+    if (e->expiry.added_at_list) l.owed = 2 * (int64_t)(added - e->expiry.added_at_list);
     error_begin(error);
     vel_status status = list_due(e, NULL, now, &due, error);
     reaper *reapers = (reaper *)(void *)due.data;
@@ -345,7 +352,9 @@ vel_status reap_list(vel_engine *e, int64_t now, vel_buffer *list, bool *more, v
         reaper *r = &reapers[(first + i) % count];
         if (!collection_is_copy(r->c)) status = list_collection(r, now, &l);
     }
+    l.owed = 0;
     *more = is_full(&l);
+    e->expiry.added_at_list = *more ? added : 0;
     buffer_free(&due);
     return status;
 }

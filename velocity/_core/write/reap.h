@@ -42,7 +42,10 @@ vel_status engine_reap_ordered(vel_engine *e, vel_collection *only, int64_t now,
 /* List a bounded number of the documents that are due at `now`, and discard the stale heap entries
  * on the way. It skips the copies of collections. An item is the collection's id (u32), the expiry
  * (i64), and the document's id (u16 size, bytes). *more: the bound was reached. It may run
- * concurrently with writes, but not with engine_reap_ordered of the same collections. */
+ * concurrently with writes, but not with engine_reap_ordered of the same collections.
+ *
+ * So that writers cannot outpace expiry, the bound after a full list grows to hold twice the
+ * expiring documents that were added since. */
 vel_status reap_list(vel_engine *e, int64_t now, vel_buffer *list, bool *more, vel_error *error);
 /* Remove the documents of a list that still have their expiry, unless that is after `now`. Returns
  * VEL_E_INVALID if the list is malformed. */
