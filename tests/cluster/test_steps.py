@@ -82,6 +82,8 @@ def test_a_rejected_change_leaves_nothing(nodes):
         users.create_index("n", unique=True)
         with pytest.raises(velocity.UniqueError):
             users.put("twin", {"n": 7})
+        with pytest.raises(velocity.SchemaError, match="different definition"):
+            users.create_index("absent", unique=True, name="n_1")
     nodes.wait_until_replicas_agree()
 
 

@@ -125,7 +125,7 @@ LEVEL_LACKS = {
     "quorum": NODE_LACKS | {"direct_writes", "large_writes"},
     "eventual": NODE_LACKS
     | {"atomic", "no_outbox", "queries_in_transactions", "queue_rules", "unique_indexes"}
-    | {"snapshots"},
+    | {"full_size", "snapshots"},
 }
 BACKENDS = {
     backend.name: replace(backend, lacks=backend.lacks | {"storage_primitives"})

@@ -87,7 +87,8 @@ def _create(collection: CollectionBase, definition: Metadata) -> None:
 
     name, where = definition["name"], definition["where"]
     if not create_index(collection, name, definition["fields"], definition["unique"], where):
-        if _is_stored(collection, definition):
+        stored = _definition(collection, name)
+        if values_equal(stored, unpack(pack(definition))):  # compare the stored forms
             return
         raise SchemaError(
             f"index {name!r} already exists in collection {collection.name!r} with a different "
@@ -101,14 +102,8 @@ def _create(collection: CollectionBase, definition: Metadata) -> None:
         raise
 
 
-def exists(collection: CollectionBase, index: IndexDefinition) -> bool:
-    """Whether the collection has an index with this name and definition."""
-    return _is_stored(collection, index._asdict())
-
-
-def _is_stored(collection: CollectionBase, definition: Metadata) -> bool:
-    stored = _definition(collection, definition["name"])
-    return values_equal(stored, unpack(pack(definition)))  # compare the stored forms
+def is_name_taken(collection: CollectionBase, name: str) -> bool:
+    return _definition(collection, name) is not None
 
 
 class Build:

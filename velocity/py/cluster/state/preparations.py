@@ -6,7 +6,7 @@ that has lost its preparation in a restart: that node does the work when it appl
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
 from velocity._core.engine import CollectionBase, SchemaChange
 from velocity.py.embedded import evolve, indexes
@@ -34,11 +34,10 @@ class Preparation:
         self._checked = 0  # the work that the check was granted
         self._steps = self._all_steps()
 
-    def add_indexes(self, definitions: Sequence[IndexDefinition]) -> None:
-        """Include those of the indexes that the collection lacks."""
-        for each in definitions:
-            if not indexes.exists(self.collection, each):
-                self._builds.append(indexes.Build(self.collection, each))
+    def add_index(self, index: IndexDefinition, replaces: bool = False) -> None:
+        """Include an index. If its name is taken, the call builds it only if it `replaces` one."""
+        if replaces or not indexes.is_name_taken(self.collection, index.name):
+            self._builds.append(indexes.Build(self.collection, index))
 
     def add_check(self, schema: Schema | None) -> None:
         self.change, self.schema = evolve.begin_change(self.collection, schema), schema

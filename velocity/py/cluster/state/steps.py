@@ -88,7 +88,7 @@ class Steps:
 
     def _prepare_index(self, named: Any, index: Mapping[str, Any]) -> Progress:
         def begin(preparation: Preparation) -> None:
-            preparation.add_indexes([indexes.definition_of({**index})])
+            preparation.add_index(indexes.definition_of({**index}))
 
         return self._step(self._find(named), _key(named, index), begin)
 
@@ -102,8 +102,8 @@ class Steps:
 
         def begin(preparation: Preparation) -> None:
             changes = evolve.index_changes(collection, schema)
-            needed = changes.added + changes.interim + changes.changed
-            preparation.add_indexes([indexes.definition_of(each) for each in needed])
+            for each in changes.added + changes.interim + changes.changed:
+                preparation.add_index(indexes.definition_of(each), each in changes.changed)
             if needs_check:
                 preparation.add_check(schema)
 
