@@ -121,6 +121,7 @@ class Site:
         return measurement
 
     def _measure(self, name: str) -> Measurement:
+        self._db[PROBED].put("a", {})  # a node that has just started completes its election
         term = self._db.cluster.position().term
         self._node.ask("raft_stall")
         with ThreadPoolExecutor(1) as pool:
