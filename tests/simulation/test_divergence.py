@@ -75,6 +75,17 @@ def test_without_a_majority_the_followers_stop():
     assert world.states() == {"n1": "", "n2": DISPUTED, "n3": DISPUTED}
 
 
+def test_a_leader_without_a_replica_hands_over_to_a_node_that_awaits_a_resync():
+    world = started()
+    world.sites["n1"].machine.is_discarded = True
+    for name in ("n2", "n3"):
+        world.sites[name].node.divergence.on_resync_request(1)
+    release_timers(world)
+    world.go(5)
+    assert not any(site.node.divergence.stopped for site in world.sites.values())
+    assert world.sites["n1"].machine.installed == 1
+
+
 def test_a_returning_voter_overturns_a_dispute():
     world = started()
     world.sites["n3"].crash()

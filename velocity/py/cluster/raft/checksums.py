@@ -121,6 +121,7 @@ class Checksums:
         self.reports[peer] = self.c.clock(), report
         self._vote()
         self.c.divergence.count_objections(self.recent())
+        self.c.divergence.drop_unserved_requests()
 
     def majority_of(self, checksums: Mapping[str, int]) -> int | None:
         """Return the checksum that a majority of the voters has, if there is one."""

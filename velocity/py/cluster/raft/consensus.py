@@ -108,7 +108,7 @@ class Consensus(SyncObjAdapter):
         self.snapshots.on_role_change()
         self.membership.on_role_change()
         self.checksums.on_role_change()
-        self.divergence.on_role_change()
+        self.divergence.drop_unserved_requests()
 
     # --- interface for the node ---
 

@@ -155,14 +155,20 @@ class Divergence:
             self.c.send(name, {"type": Kind.KEEPALIVE, "resync": ticket})
 
     def on_resync_request(self, ticket: int) -> None:
-        if ticket not in self._rebuilt and not self.c.is_leader:
+        if ticket not in self._rebuilt and not self._lacks_sender():
             if self.forked:  # the leader's history has been chosen
                 self.declare(FORKED, "its log contradicts that of the leader")
             self.tickets.add(ticket)
 
-    def on_role_change(self) -> None:
-        if self.tickets and self.c.is_leader:  # no other node could send the snapshot
+    def drop_unserved_requests(self) -> None:
+        """Continue with this replica if no snapshot can come, since the leader may need it."""
+        if self.tickets and self._lacks_sender():
             self.tickets = set()
+
+    def _lacks_sender(self) -> bool:
+        """Whether this node leads, or its leader is known to send no snapshots."""
+        c = self.c
+        return c.is_leader or (c.leader is not None and not self.is_healthy(c.leader))
 
     def on_rebuilt(self) -> None:
         """Handle the installation of a snapshot."""
