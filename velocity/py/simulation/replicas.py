@@ -104,15 +104,19 @@ class ReplicaWorld:
     def _seed_queues(self, stack: ExitStack) -> None:
         """Replace their random ids, real time and timer thread. Claims also run the schedules."""
         replacements = {
-            "new_token": lambda: self._random.getrandbits(63),
+            "new_token": self._new_token,
             "new_job_id": lambda: self._random.randbytes(16).hex(),
             "is_late": lambda lease, began: self.injects("late claims"),
             "keep_timer": lambda state: None,
         }
         stack.enter_context(patch.object(schedules, "logger"))  # a full node postpones them
+        stack.enter_context(patch.object(state.QueueState, "claim_token", self._new_token))
         for module in job, late_claims, queue, state, transactional:
             for name in vars(module).keys() & replacements:
                 stack.enter_context(patch.object(module, name, replacements[name]))
+
+    def _new_token(self) -> int:
+        return self._random.getrandbits(63)
 
     def _create(self, db: VelocityDB) -> None:
         create_collections(db)
