@@ -14,10 +14,12 @@ from support.cluster.nodes import Nodes
 from support.pauses import paused
 from support.waiting import DEADLINE, eventually, join, repeat_until
 from velocity import BatchOperation, ConsistencyError
+from velocity.py.api.methods import MERGE
 from velocity.py.cluster.node import node
 from velocity.py.cluster.node.sender import Sender
 from velocity.py.cluster.raft import entries
 from velocity.py.cluster.raft.members import Members
+from velocity.py.cluster.state.chunks import split_call
 from velocity.py.cluster.state.machine import DocumentStateMachine
 from velocity.py.cluster.state.outbox import Outbox
 from velocity.py.wire.values import encoded
@@ -150,6 +152,14 @@ def test_documents_larger_than_a_log_entry_replicate(cluster):
         eventually(lambda own=db._backend.eventual.own: list(own.scan(prefix="piece/")) == [])
     two["large"].delete("text")
     eventually(lambda: all("text" not in db["large"] for db in cluster.nodes.values()))
+
+
+def test_a_last_chunk_that_is_proposed_again_leaves_nothing(cluster):
+    db = cluster.nodes["n1"]
+    calls = split_call(encoded({"method": MERGE, "args": ["n1", 0, []], "_": bytes(3 << 20)}), "n1")
+    for call in (*calls, calls[-1]):
+        db._backend.node.write(call, DEADLINE)
+    assert list(db._backend.eventual.own.scan(prefix="piece/")) == []
 
 
 def test_atomic_operations_and_unique_indexes_are_rejected(cluster):

@@ -50,15 +50,15 @@ class ChunkStore:
     def add(
         self, node: str, call_id: str, position: int, count: int, chunk: bytes
     ) -> list[Any] | None:
-        """Store a chunk. Returns the arguments of the call once it is complete, else None."""
-        ids = [f"{PREFIX}{node}/{call_id}/{number}" for number in range(count)]
-        self._meta.put(ids[position], {"bytes": chunk})
-        if position < count - 1:
+        """Store a chunk and return None, or return the arguments of the call for its last one."""
+        ids = [f"{PREFIX}{node}/{call_id}/{number}" for number in range(count - 1)]
+        if position < len(ids):
+            self._meta.put(ids[position], {"bytes": chunk})
             return None
         found = [each["bytes"] for each in self._meta.get_many(ids) if each is not None]
-        if len(found) < count:  # the call was merged before a crash and is being replayed
+        if len(found) < len(ids):  # the call was merged, and is repeated after a timeout or a crash
             return None
-        return merge_arguments(b"".join(found))
+        return merge_arguments(b"".join([*found, chunk]))
 
     def drop(self, node: str) -> None:
         """Remove the chunks from `node`, after its call is merged or the node is removed."""
