@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import errno
 import os
+import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -18,12 +19,15 @@ from support.cluster.volumes import (
     fill,
     incompressible,
     load,
+    resize,
     used_part,
     volumes,
     write_matches,
 )
 from support.waiting import DEADLINE, eventually
 from velocity import BatchOperation, Schema, StorageError
+from velocity._core.engine import set_disk_floor
+from velocity.py.embedded.backend import engine_of
 
 pytestmark = pytest.mark.slow
 
@@ -178,6 +182,21 @@ def test_the_removal_of_small_expired_documents_is_admitted_on_a_tiny_full_volum
             sessions.put_many({os.urandom(100).hex(): {"n": n} for n in range(300)}, ttl=ttl)
     eventually(lambda: sessions.indexes[0].entries == 0, every=0.5)
     accepts_again(sessions)
+
+
+@pytest.mark.parametrize("floor", [0, SIZE * MIB])
+def test_a_merge_of_index_files_leaves_space_for_the_raft_log(tmp_path, caplog, floor):
+    volume = tmp_path / "n1"
+    with volumes(tmp_path, SIZE), velocity.open(volume / "data") as db:
+        users = db.create_collection("users")
+        users.create_index("name")
+        users.put_many({f"u{n}": {"name": os.urandom(16).hex()} for n in range(100_000)})
+        db.compact()
+        largest = max(each.stat().st_size for each in volume.rglob("*.run"))
+        resize(volume, shutil.disk_usage(volume).used + largest * 3 // 2)
+        set_disk_floor(engine_of(db), floor)  # as a node does for each of its engines
+        db.compact()
+    assert ("no space for a copy of the index files" in caplog.text) == bool(floor)
 
 
 def test_scattered_deletes_make_room_without_a_call_of_compact(start):

@@ -7,7 +7,8 @@ typedef struct {
     uint32_t busy[RUN_GROUPS];  /* runs before this index are being merged, or are older */
     uint32_t *keyspaces;
     size_t count;
-    bool closing;
+    uint64_t floor;  /* the free bytes that it leaves on the disk */
+    bool closing, lacks_space;
 } merge_state;
 
 static int compare_numbers(const void *a, const void *b) {
@@ -76,6 +77,8 @@ static bool merge_any(vel_engine *e, const uint32_t busy[RUN_GROUPS], uint64_t p
 /* A long merge must not delay flushes, or merges of the runs that they produce. */
 static bool should_continue(void *context) {
     merge_state *j = context;
+    j->lacks_space = j->floor && file_system_free(j->e->directory->fd) < j->floor;
+    if (j->lacks_space) return false;
     if (j->closing) return true;
     if (checkpoint_is_due(j->e)) {
         checkpoint_take(j->e);
@@ -85,10 +88,24 @@ static bool should_continue(void *context) {
 }
 
 /* On a full disk the runs remain usable, as long as the list has space for more. */
+static bool may_fail(const vel_runs *runs) {
+    return atomic_get_relaxed(&runs->count) <= RUNS_MAX / 2;
+}
+
+/* A merge on a cluster node must not fill the disk, even briefly (write/disk_full.h). It may still
+ * use most of what is left, because it may be what frees space. */
+static uint64_t merge_floor(const vel_engine *e, const vel_runs *runs) {
+    uint64_t floor = atomic_get_relaxed(&e->log.floor) / 4;
+    if (!floor || !may_fail(runs)) return 0;
+    uint64_t half = file_system_free(e->directory->fd) / 2;
+    return floor < half ? floor : half;
+}
+
 static vel_status merge_picked(vel_engine *e, uint32_t group, const uint32_t busy[RUN_GROUPS],
                                const merge_pick *pick, vel_error *error) {
     vel_runs *runs = &e->keyspaces.runs[group];
-    merge_state j = {.e = e, .closing = atomic_get_relaxed(&e->closing)};
+    merge_state j = {.e = e, .floor = merge_floor(e, runs),
+                     .closing = atomic_get_relaxed(&e->closing)};
     memcpy(j.busy, busy, sizeof j.busy);
     j.busy[group] = pick->to;
     error_begin(error);
@@ -97,10 +114,10 @@ static vel_status merge_picked(vel_engine *e, uint32_t group, const uint32_t bus
     vel_status status = list_keyspaces(&j);
     if (!status) status = runs_merge(runs, e->directory, pick, &info, &callbacks, error);
     free(j.keyspaces);
+    if (j.lacks_space) status = file_fail(error, ENOSPC, e->directory->path, "merge index files");
     if (!status || status == VEL_E_CLOSED) return status;
     runs_reset_seeks(runs);
-    if (file_error_is_disk_full(error) && atomic_get_relaxed(&runs->count) <= RUNS_MAX / 2)
-        return status;
+    if (j.lacks_space || (file_error_is_disk_full(error) && may_fail(runs))) return status;
     commit_lock_take(&e->commit_lock);
     checkpoint_mark_lost(e, error);
     commit_lock_release(&e->commit_lock);

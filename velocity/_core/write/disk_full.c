@@ -11,7 +11,7 @@
 uint64_t disk_full_floor(const vel_engine *e, const vel_write *writes, size_t count,
                          reserve_use use) {
     uint64_t floor = atomic_get_relaxed(&e->log.floor);
-    if (use == RESERVE_DELETES) return 0;
+    if (use == RESERVE_DELETES || e->options.deterministic) return 0;
     if (e->options.soft_limit && !soft_limit_local_bytes(writes, count)) return 0;
     return use == RESERVE_JOBS ? floor / 2 : floor;
 }

@@ -1,7 +1,8 @@
 /* disk_full.h: retries batches that failed on a full disk.
  *
  * On a cluster node, the disk is full for local and eventual collections once its free space is
- * down to a *floor*. The rest is for the entries of the Raft log, which no node may refuse.
+ * down to a *floor*. The rest is for the entries of the Raft log, which no node may refuse. In
+ * the replica, the floor limits only preallocation and merges of runs.
  *
  * Threads: any, with no engine lock held.
  */

@@ -108,7 +108,7 @@ def check_memory(Engine engine not None, uint64_t size, bint headroom=False):
 
 
 def set_disk_floor(Engine engine not None, uint64_t size):
-    """Refuse the local writes that would leave less than `size` bytes free on the disk."""
+    """Keep `size` bytes of the disk free for the entries of the Raft log (write/disk_full.h)."""
     disk_full_set_floor(engine.e, size)
 
 

@@ -92,6 +92,7 @@ class SpaceKeepingNode(Node):
         space.update(volume, self.members.all, log.last_index, pending, self._backlog, is_counted)
         floor = volume.reserve + space.reserved_by_all()
         set_disk_floor(self._local, floor)
+        set_disk_floor(self.replica.engine, volume.reserve)
         set_disk_floor(self.state.eventual.engine, max(floor, volume.free - space.room()))
         self._volume.review(volume, space.wanted(), log.first_index)
         self._discard_for_space(volume)
