@@ -16,7 +16,7 @@ from support.growth.cases.protocol import send
 from support.growth.dataset import store_all
 from support.stalls.dataset import EVENTUAL, Dataset
 from support.threads import repeating
-from support.waiting import eventually
+from support.waiting import DEADLINE, eventually
 
 BATCH_SIZE = 1000
 PAIRS_MAX = 300_000  # that fit an entry of the Raft log
@@ -68,6 +68,18 @@ def load(d: Dataset) -> bool:
     return True
 
 
+def make_history(d: Dataset) -> str:
+    with d.users.watch() as changes:
+        token = changes.resume_token
+    d.users.update_where({"n": {"$lt": d.size // 3}}, VISIT, batch_size=BATCH_SIZE)
+    return token
+
+
+def watch_history(d: Dataset) -> bool:
+    with d.users.watch(since=d.prepared) as changes:
+        return all(changes.next(DEADLINE) for _ in range(d.size // 3))
+
+
 def most(d: Dataset, items: Iterable[Any], weight: int = 1) -> list[Any]:
     """Return as many as one call takes. `weight` is their size, relative to a small pair."""
     return list(islice(items, None if d.subject == EVENTUAL else PAIRS_MAX // weight))
@@ -90,6 +102,7 @@ LARGE_READS = {
     "aggregate $percentile": pipeline(
         {"$group": {"_id": 0, "p": {"$median": {"input": "$m", "method": "approximate"}}}}
     ),
+    "watch history": Changing(watch_history, before=make_history),
     "cluster check": Case(lambda d: all(it.status == "ok" for it in d.db.cluster.check())),
 }
 LARGE_WRITES = {
@@ -119,7 +132,7 @@ LARGE_WRITES = {
 BULK_WRITES = {
     "put_many most": Changing(lambda d: d.users.put_many(most(d, small_pairs(d)))),
     "insert_many most": Changing(lambda d: d.users.insert_many(most(d, small_pairs(d)))),
-    "add_many most": Changing(lambda d: d.users.add_many(most(d, repeat({}, d.size), 2))),
+    "add_many most": Changing(lambda d: d.users.add_many(most(d, repeat({}, d.size), 5))),
     "delete_many most": Changing(lambda d: d.users.delete_many(most(d, d.all_ids))),
     "batch most": Changing(lambda d: d.db.batch(most(d, greedy.puts(d), 10))),
     "transact most": Changing(lambda d: d.db.transact([], most(d, greedy.puts(d), 10))),
@@ -140,7 +153,7 @@ LARGE = {
         if name not in _OF_CONTAINERS
     },
     **_greedy("find_one_and_update sorted", "find_one_and_delete sorted"),
-    **_greedy("put_arrow all", "delete_where in batches", "import_file all", "watch history"),
+    **_greedy("put_arrow all", "delete_where in batches", "import_file all"),
     **{name: growth.CASES[name] for name in ("clear", "drop_collection", "backup", "compact")},
     **{name: growth.CASES[name] for name in ("create_index", "drop_index", "rename_collection")},
     **LARGE_READS,

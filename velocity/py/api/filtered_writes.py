@@ -23,7 +23,7 @@ from velocity._core.errors import (
     document_exists,
 )
 from velocity._core.foreign import TimeToLive, plain
-from velocity._core.limits import checked
+from velocity._core.limits import LongList, checked
 from velocity.py.api.attempts import OPTIMISTIC_MAX
 from velocity.py.api.backend import IF_PRESENT, Op, OpKind
 from velocity.py.api.outcomes import finishing
@@ -356,7 +356,7 @@ def write_matches(collection: Collection, write: FilteredWrite) -> int:
     backend = collection._backend
     with collection._attempts(write.name, write.lease) as attempts:
         while attempts.begin():
-            found = backend.find(collection, write.filter, limit=write.limit)
+            found = LongList(backend.find(collection, write.filter, limit=write.limit))
             if (count := write.attempt(found, backend.apply)) is not None:
                 return count
 

@@ -256,7 +256,8 @@ class _Find:
         self._page = Page(order, limit, offset)
         self._entries, self._own_keys, self._has_more = entries, own_keys, has_more
         stored = [each for each in entries if type(each) is not bytes]
-        self._stamps: dict[str, int] = dict(stored)
+        # `dict` would hold the GIL throughout.
+        self._stamps: dict[str, int] = {each[0]: each[1] for each in stored}
         self._has_repeats = len(self._stamps) < len(stored)  # a document has moved within an index
 
     @property
@@ -283,7 +284,8 @@ class _Find:
         read = collection.find({ID: {"$in": others}}).documents if others else []
         self._read = {each.id: key(each) for each in read}
         stamps = {each.id: each._stamp for each in (*found, *read)}
-        self._is_intact = not self._has_repeats and self._stamps.items() <= stamps.items()
+        unchanged = (stamps.get(id) == stamp for id, stamp in self._stamps.items())
+        self._is_intact = not self._has_repeats and all(unchanged)
         self._verdict = self._is_intact and self._compare()
 
     def holds(self, changes: Changes) -> bool | None:

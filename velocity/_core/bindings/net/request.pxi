@@ -80,7 +80,7 @@ cdef class Request:
     @property
     def payload(self):
         cdef vel_buffer *payload = &self._job().payload
-        return PyBytes_FromStringAndSize(<const char *>payload.data, payload.size)
+        return copied_bytes(payload.data, payload.size)
 
     @property
     def connected(self):

@@ -163,7 +163,7 @@ cdef class FastPathHandler:
                 raise_invalid_document(&result.failed, &error)
             if status:
                 raise_status(e, status, &error)
-            return PyBytes_FromStringAndSize(<const char *>out.data, out.size)
+            return copied_bytes(out.data, out.size)
         finally:
             buffer_free(&out)
 

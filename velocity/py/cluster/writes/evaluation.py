@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 
 from velocity._core.document import Document
 from velocity._core.errors import ConflictError, NotFoundError, SchemaError, UnavailableError
-from velocity._core.limits import Meter
+from velocity._core.limits import LongList, Meter
 from velocity.py.api import filtered_writes
 from velocity.py.api.backend import SEARCH_CONDITIONS, Admin, Capabilities, Op
 from velocity.py.api.collection import Collection, Filter, Objects
@@ -187,8 +187,8 @@ class EffectsBackend(RpcBackend):
         return found
 
     def apply(self, ops: Iterable[Op]) -> list[int]:
-        given = [self._storable(op) for op in ops]
-        kept = [op for op in given if op[0] not in SEARCH_CONDITIONS]
+        given = LongList(self._storable(op) for op in ops)
+        kept = LongList(op for op in given if op[0] not in SEARCH_CONDITIONS)
         try:
             if (kept or self.validates_reads) and not self._applied:
                 writes = sum(op[0] != "check" for op in kept)
@@ -263,7 +263,7 @@ class EffectsBackend(RpcBackend):
 
     def _propose(self, ops: list[Op]) -> list[int]:
         node, data = self.proposer.node, self.proposer.encode_ops(ops)
-        stored = sizes.of_writes(node, [(op[0], op[1].name, op[2], op[3]) for op in ops])
+        stored = sizes.of_writes(node, ((op[0], op[1].name, op[2], op[3]) for op in ops))
         adds = any(op[3] is not None for op in ops)
         with admitted(node, len(data), stored + parts_size(data), adds):
             return self._propose_admitted(ops, data)
