@@ -72,6 +72,12 @@ class LongList(list[_T]):
     """A list for intermediate results, which frees its items with `release` when it is freed."""
 
 @final
+class Releaser:
+    """An attribute that empties its owner's containers with `release` when the owner is freed."""
+
+    def __new__(cls, *containers: list[Any] | dict[Any, Any]) -> Releaser: ...
+
+@final
 class FullCollectionDelay:
     """A reentrant context manager that postpones the garbage collector's full passes while the heap
     is large and a long loop has run in the last ten seconds, for at most five minutes at a time.

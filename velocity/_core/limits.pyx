@@ -279,9 +279,12 @@ def cgroup_used(bytes group not None):
 @cython.final
 cdef class Growth:
     cdef vel_growth growth
+    cdef size_t checks
 
     def check(self):
         check_entry(&self.growth)
+        offer_gil_at(self.checks)
+        self.checks += 1
 
 
 @cython.final

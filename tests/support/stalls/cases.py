@@ -81,8 +81,12 @@ def watch_history(d: Dataset) -> bool:
 
 
 def most(d: Dataset, items: Iterable[Any], weight: int = 1) -> list[Any]:
-    """Return as many as one call takes. `weight` is their size, relative to a small pair."""
-    return list(islice(items, None if d.subject == EVENTUAL else PAIRS_MAX // weight))
+    """Return as many as one call takes. `weight` is their size, relative to a small pair.
+
+    They are kept, because a program decides itself when to free its arguments.
+    """
+    d.prepared = list(islice(items, None if d.subject == EVENTUAL else PAIRS_MAX // weight))
+    return d.prepared
 
 
 def small_pairs(d: Dataset) -> Iterator[list[Any]]:

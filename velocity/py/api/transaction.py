@@ -40,7 +40,7 @@ from velocity._core.errors import (
     document_not_found,
 )
 from velocity._core.foreign import Fields, TimeToLive, plain
-from velocity._core.limits import Growth, checked, checked_copy, within
+from velocity._core.limits import Growth, LongList, Releaser, checked, checked_copy, within
 from velocity.py.api.backend import Op, OpKind
 from velocity.py.api.bulk import id_and_fields
 from velocity.py.api.collection import Collection
@@ -125,6 +125,7 @@ class Transaction:
         self._searched: dict[str, Searches] = {}
         self._ops: list[Op] = []
         self._growth = Growth()
+        self._releaser = Releaser(self._read, self._written, self._ops)
 
     def __enter__(self) -> Transaction:
         self._check_active()
@@ -162,7 +163,7 @@ class Transaction:
         """Commit, and return the backend's result for each write."""
         self._check_active()
         self._ended = "has already been committed"
-        ops: list[Op] = []
+        ops: list[Op] = LongList()
         try:
             for searches in self._searched.values():
                 ops += searches.expiry_check()

@@ -19,6 +19,8 @@ from velocity.py.formats.spelling import option
 from velocity.py.platform.temporary import temporary_directory
 
 CHUNK = 1 << 16  # bytes read at a time
+# Bytes. Each flush releases the GIL too briefly for a waiting thread, and restarts its wait.
+WRITE_BUFFER = 1 << 20
 START = 4096  # bytes that identify a format
 CODE_FENCE_MAX = 1 << 26  # bytes of a file that begins with a code fence
 
@@ -178,6 +180,6 @@ def open_stream(path: str, mode: str, named: str | None = None) -> IO[bytes]:
         stream = standard_input() if "r" in mode else sys.stdout
         return os.fdopen(os.dup(stream.fileno()), mode)
     try:
-        return open(path, mode)
+        return open(path, mode, -1 if "r" in mode else WRITE_BUFFER)
     except OSError as error:
         raise InputError(f"{named or path}: {error.strerror}") from None

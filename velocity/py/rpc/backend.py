@@ -17,6 +17,7 @@ from velocity._core.engine import (
     records_of,
 )
 from velocity._core.errors import DuplicateKeyError, QueryError, database_closed
+from velocity._core.limits import release
 from velocity.py.api.backend import Backend, BackendSnapshot, DocumentScan, Op, unsupported
 from velocity.py.api.collection import Collection, Filter, Level
 from velocity.py.api.columns import ColumnSource
@@ -264,6 +265,7 @@ class RpcBackend(Backend):
             raise database_closed()
         named = named_ops(ops)
         versions: list[int] = self.call("commit", None, named) if named else []
+        release(named)
         return versions
 
     def load(self, collection: Collection, documents: Sequence[Document]) -> None:

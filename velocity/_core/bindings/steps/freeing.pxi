@@ -49,6 +49,24 @@ cdef Py_ssize_t move_items(object container, list to) except -1:
 
 @cython.final
 cdef class LongList(list):
+    def __init__(self, items=()):
+        for item in items:
+            list.append(self, item)
+            offer_gil_at(len(self))
+
     def __del__(self):
         if len(self) > FREED_AT_ONCE:
             release(self)
+
+
+@cython.final
+cdef class Releaser:
+    cdef tuple containers
+
+    def __cinit__(self, *containers):
+        self.containers = containers
+
+    def __del__(self):
+        if any([is_long(each) for each in self.containers]):
+            for each in self.containers:
+                release(each)
