@@ -52,6 +52,7 @@ OVERLAP = 0.2  # the probability that the world takes another step while a call 
 FAULT_RATE = 0.02  # of each way in which a proposal fails
 SESSION, FENCED_SESSION = 1, 2
 FILL_PART = 8  # a schedule ends with this part of its steps again, on small volumes
+EXPIRY_STEPS_MAX = 100  # at the end of a schedule
 COMPARE_INTERVAL = 250  # steps between two comparisons of all contents
 
 
@@ -151,10 +152,23 @@ class ReplicaWorld:
         self._has_faults = False
         for drain, seconds in (self._jobs.drain, LEASE), (self.queue_workload.drain, SECONDS_MAX):
             self.now += (seconds + 1) * SECOND
-            if unfinished := self._call(self._nodes[0], drain):
+            if unfinished := self._drain(self._nodes[0], drain):
                 raise InvariantViolation(f"{unfinished} did not finish after all faults ended")
         self._call(self._nodes[0], self._jobs.check)
         self._compare()
+
+    def _drain(self, leader: ReplicaNode, drain: Callable[[VelocityDB], list[str]]) -> list[str]:
+        """Take turns with expiry: the next job of a key waits until an expired one is removed."""
+        for _ in range(EXPIRY_STEPS_MAX):
+            unfinished = self._call(leader, drain)
+            if not (unfinished and self._call(leader, lambda _: leader.replica.has_expired())):
+                break
+            self._expire_some(leader)
+        return unfinished
+
+    def _expire_some(self, leader: ReplicaNode) -> None:
+        self.propose(self._call(leader, lambda _: leader.expiry_step()))
+        self.commit()
 
     def _close(self) -> None:
         for node in self._nodes:
@@ -182,8 +196,7 @@ class ReplicaWorld:
         elif roll < 0.95:
             node.apply(self._random.randint(1, 3))
         elif roll < 0.97:
-            self.propose(self._call(node, lambda _: node.expiry_step()))
-            self.commit()
+            self._expire_some(node)
         elif roll < 0.98:
             self.log.append(self._random.choice(self.log[-5:]))  # a retried proposal
         else:
