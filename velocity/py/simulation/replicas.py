@@ -135,9 +135,10 @@ class ReplicaWorld:
             self._step()
         self._bulk, self._has_faults = None, False
         self.count["refused writes"] += bulk.refused
-        for node in self._nodes:
-            node.apply()
-        self._call(self._nodes[0], bulk.free)
+        for call in bulk.free, bulk.check_room:
+            for node in self._nodes:  # a real node's admission would wait for this
+                node.apply()
+            self._call(self._nodes[0], call)
         self._resize_volumes(lambda: SPACIOUS)
 
     def _resize_volumes(self, size: Callable[[], int]) -> None:

@@ -87,8 +87,11 @@ class BulkWorkload:
                 self._without_refusal(lambda: bulk.delete_many(ids), "a delete")
 
     def free(self, db: VelocityDB) -> None:
-        """Raise InvariantViolation unless a cluster accepts data again after a delete."""
+        """Delete all documents. Raises InvariantViolation if that is refused."""
         self._without_refusal(lambda: db[BULK].delete_where({}), "a delete")
+
+    def check_room(self, db: VelocityDB) -> None:
+        """Raise InvariantViolation unless a cluster accepts data again after `free`."""
         self._without_refusal(lambda: db[BULK].put("0", {"data": bytes(5000)}), "a later put")
 
     @staticmethod
