@@ -161,7 +161,7 @@ class ReplicaWorld:
     def _drain(self, leader: ReplicaNode, drain: Callable[[VelocityDB], list[str]]) -> list[str]:
         """Take turns with expiry: the next job of a key waits until an expired one is removed."""
         for _ in range(EXPIRY_STEPS_MAX):
-            unfinished = self._call(leader, drain)
+            unfinished: list[str] = self._call(leader, drain)
             if not (unfinished and self._call(leader, lambda _: leader.replica.has_expired())):
                 break
             self._expire_some(leader)
