@@ -3,7 +3,7 @@
 # A full pass holds the GIL while it visits every container, and a growing result causes one pass
 # after another. Young objects are still collected.
 
-DEF LARGE_HEAP = 600000   # allocated blocks; a pass over fewer takes some tens of milliseconds
+DEF LARGE_HEAP = 200000   # allocated blocks; a pass over fewer takes some tens of milliseconds
 DEF NEVER = 1 << 30       # a threshold for full passes
 DEF REVIEW_SECONDS = 0.05  # between two counts of the blocks
 DEF QUIET_SECONDS = 10     # after the last long loop
