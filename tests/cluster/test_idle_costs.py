@@ -100,23 +100,26 @@ def assert_independent(machine, work):
 
 
 @pytest.mark.slow
-def test_a_write_does_not_visit_idle_queues(machine):
-    """The core would examine them without a call of Python, so this compares CPU time."""
+def test_a_write_does_not_visit_idle_queues(tmp_path_factory):
+    """The core would examine them without a call of Python, so this compares CPU time. The two
+    machines take turns, so that a change of the load affects both."""
 
-    def cost():
-        write, times = machine.call("put", "a", {}, on="orders"), []
-        for _ in range(50):
-            began = time.thread_time()
-            machine.apply(write)
-            times.append(time.thread_time() - began)
-        return min(times)
+    def cost(machine):
+        write, began = machine.call("put", "a", {}, on="orders"), time.thread_time()
+        machine.apply(write)
+        return time.thread_time() - began
 
-    machine.create("orders")
-    machine.create_keyed_queue("first")
-    before = in_thread(cost)
-    for n in range(QUEUES):
-        machine.create_keyed_queue(f"queue{n}")
-    assert in_thread(cost) < 1.5 * before
+    with ExitStack() as stack:
+        machines = []
+        for queues in (1, QUEUES):
+            machine = stack.enter_context(closing(Machine(tmp_path_factory.mktemp("node"))))
+            machine.create("orders")
+            for n in range(queues):
+                machine.create_keyed_queue(f"queue{n}")
+            machines.append(machine)
+        turns = in_thread(lambda: [list(map(cost, machines)) for _ in range(200)])
+    beside_one, beside_many = map(min, zip(*turns))
+    assert beside_many < 1.5 * beside_one
 
 
 @pytest.mark.parametrize("level", ["strong", "eventual"])
