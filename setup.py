@@ -176,7 +176,7 @@ def extensions():
             [
                 f"{CORE}/{name.replace('.', '/')}.pyx",
                 *sorted(
-                    str(p) for layer in EXTENSIONS[name] for p in Path(CORE, layer).glob("*.c")
+                    str(p) for layer in EXTENSIONS[name] for p in Path(CORE, layer).rglob("*.c")
                 ),
             ],
             include_dirs=[CORE],

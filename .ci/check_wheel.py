@@ -10,8 +10,11 @@ from check_dependencies import ROOT, RUNTIME_EXTRAS
 REQUIRED = (
     "velocity/py.typed",
     "velocity/_core/engine.pyi",
-    "velocity/py/cli/program.py",
-    *(str(path.relative_to(ROOT)) for path in (ROOT / "velocity/py/console/static").iterdir()),
+    "velocity/py/tools/cli/program.py",
+    *(
+        str(path.relative_to(ROOT))
+        for path in (ROOT / "velocity/py/tools/console/static").iterdir()
+    ),
 )
 EXTENSIONS = {"codec", "document", "engine", "filter", "instances", "limits", "waiting"}
 FORBIDDEN = (".c", ".h", ".pyx", ".pxd", ".pxi", "testing/__init__.py")

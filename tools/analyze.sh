@@ -30,6 +30,6 @@ if found=$(check - <<< 'int canary(void) { int *p = 0; return *p; }') ||
     echo "analyze: the canary's bug was not reported. $found" >&2
     exit 1
 fi
-[ $# -gt 0 ] || set -- velocity/_core/*/*.c
+[ $# -gt 0 ] || set -- velocity/_core/*/*.c velocity/_core/*/*/*.c
 printf '%s\n' "$@" | xargs -n 1 -P "$(getconf _NPROCESSORS_ONLN)" bash -c 'check "$0"'
 echo "The analyzer has no new findings in $# C files."

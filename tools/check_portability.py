@@ -69,7 +69,7 @@ def all_sources() -> list[Path]:
     generated = [
         GENERATED / each.relative_to(ROOT).with_suffix(".c") for each in CORE.glob("*.pyx")
     ]
-    return [*generated, *sorted(CORE.glob("*/*.c"))]
+    return [*generated, *sorted(CORE.glob("*/**/*.c"))]
 
 
 def main() -> None:

@@ -57,6 +57,10 @@ else:
 PYTHON
 }
 
+source_of() {
+    find velocity/_core -name "$1.c"
+}
+
 build() {
     local target=$1 name objects=() link=(-pthread -lm)
     for name in "${core[@]}"; do objects+=("$out/core/$name.o"); done
@@ -65,7 +69,7 @@ build() {
         local compile=($(python_flags compile))
         link+=($(python_flags link))
         for name in "${codec[@]}"; do
-            "$clang" "${flags[@]}" "${compile[@]}" -c velocity/_core/*/"$name.c" \
+            "$clang" "${flags[@]}" "${compile[@]}" -c "$(source_of "$name")" \
                 -o "$out/core/$name.o"
             objects+=("$out/core/$name.o")
         done
@@ -93,7 +97,7 @@ run() {
 
 mkdir -p "$out/core"
 for name in "${core[@]}"; do
-    "$clang" "${flags[@]}" -c velocity/_core/*/"$name.c" -o "$out/core/$name.o"
+    "$clang" "${flags[@]}" -c "$(source_of "$name")" -o "$out/core/$name.o"
 done
 
 build canary

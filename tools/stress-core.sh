@@ -21,11 +21,11 @@ compiler=("${CC:-gcc}" -std=gnu11 -O1 -g1 -fsanitize=thread -fno-omit-frame-poin
     -Wno-unused-parameter -Wno-tsan -DVEL_DEBUG -DVEL_FREE_THREADED=1 -Ivelocity/_core)
 
 build() {
-    "${compiler[@]}" "${@:2}" tests/stress/core_*.c "$out"/velocity/_core/*/*.o -o "$out/$1" \
-        -pthread -lm
+    "${compiler[@]}" "${@:2}" tests/stress/core_*.c "$out"/velocity/_core/{*,serve/*}/*.o \
+        -o "$out/$1" -pthread -lm
 }
 
-for layer in velocity/_core/*/; do mkdir -p "$out/$layer"; done
+for layer in velocity/_core/{*,serve/*}/; do mkdir -p "$out/$layer"; done
 find velocity/_core -name '*.c' ! -name 'py*' |
     xargs -P "$(getconf _NPROCESSORS_ONLN)" -I {} "${compiler[@]}" -c {} -o "$out/{}.o"
 build canary -DCANARY

@@ -78,7 +78,6 @@ if TYPE_CHECKING:
     from velocity import colonyos as colonyos
     from velocity.py.api.collection import Collection
     from velocity.py.api.connect import connect
-    from velocity.py.api.cursor import Cursor
     from velocity.py.api.database import VelocityDB
     from velocity.py.api.from_url import from_url
     from velocity.py.api.open import open
@@ -88,8 +87,10 @@ if TYPE_CHECKING:
     from velocity.py.api.queue.lock import Lock
     from velocity.py.api.queue.queue import Queue
     from velocity.py.api.queue.schedules import ScheduleInfo
-    from velocity.py.api.snapshot import Snapshot
-    from velocity.py.api.transaction import Transaction
+    from velocity.py.api.reads.cursor import Cursor
+    from velocity.py.api.reads.snapshot import Snapshot
+    from velocity.py.api.reads.watch import Watch
+    from velocity.py.api.transactions.transaction import Transaction
     from velocity.py.api.typed.collection import TypedCollection
     from velocity.py.api.typed.documents import TypedTransaction
     from velocity.py.api.typed.results import (
@@ -99,7 +100,6 @@ if TYPE_CHECKING:
         TypedSearchHit,
         TypedWatch,
     )
-    from velocity.py.api.watch import Watch
     from velocity.py.backup.create import BackupReport
     from velocity.py.backup.repair import repair
     from velocity.py.backup.restore import restore
@@ -108,7 +108,6 @@ if TYPE_CHECKING:
     from velocity.py.config.cluster import ClusterConfig, Member
     from velocity.py.config.settings import Config
     from velocity.py.config.tls import TLSConfig
-    from velocity.py.copying.copy import copy
     from velocity.py.records.change_event import ChangeEvent
     from velocity.py.records.copying import CopyProgress, CopyReport
     from velocity.py.records.enums import Consistency, StorageMode
@@ -133,6 +132,7 @@ if TYPE_CHECKING:
     from velocity.py.server.access import set_access
     from velocity.py.server.serve import serve
     from velocity.py.shared.ownership import delegate_ownership
+    from velocity.py.tools.copying.copy import copy
 
 __version__ = "0.3.0"
 
@@ -237,7 +237,7 @@ _MODULE_OF = {
     "Consistency": "records.enums",
     "CopyProgress": "records.copying",
     "CopyReport": "records.copying",
-    "Cursor": "api.cursor",
+    "Cursor": "api.reads.cursor",
     "Field": "schema.definition",
     "FieldType": "schema.field_type",
     "Grant": "config.access",
@@ -259,12 +259,12 @@ _MODULE_OF = {
     "ScheduleInfo": "api.queue.schedules",
     "Schema": "schema.definition",
     "SearchHit": "records.search_hit",
-    "Snapshot": "api.snapshot",
+    "Snapshot": "api.reads.snapshot",
     "Stats": "records.results",
     "StorageMode": "records.enums",
     "TLSConfig": "config.tls",
     "TransactResult": "records.results",
-    "Transaction": "api.transaction",
+    "Transaction": "api.transactions.transaction",
     "TypedCASResult": "api.typed.results",
     "TypedChangeEvent": "api.typed.results",
     "TypedCollection": "api.typed.collection",
@@ -274,9 +274,9 @@ _MODULE_OF = {
     "TypedWatch": "api.typed.results",
     "VelocityDB": "api.database",
     "VerifyReport": "records.results",
-    "Watch": "api.watch",
+    "Watch": "api.reads.watch",
     "connect": "api.connect",
-    "copy": "copying.copy",
+    "copy": "tools.copying.copy",
     "delegate_ownership": "shared.ownership",
     "from_url": "api.from_url",
     "open": "api.open",

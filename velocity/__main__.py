@@ -2,6 +2,6 @@
 
 import sys
 
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 
 sys.exit(main())

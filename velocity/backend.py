@@ -15,10 +15,10 @@ from velocity.py.api.backend import (
 from velocity.py.api.handles import CollectionHandle
 from velocity.py.api.methods import METHODS, Access, Call, Method, Target
 from velocity.py.api.registry import ConnectOptions, register_backend
+from velocity.py.external.backend import StorageAdmin, StorageBackend
+from velocity.py.external.handle import StorageCollection
+from velocity.py.external.primitives import CatalogEntry, Change, Record
 from velocity.py.records.index_info import IndexDefinition
-from velocity.py.storage.backend import StorageAdmin, StorageBackend
-from velocity.py.storage.handle import StorageCollection
-from velocity.py.storage.primitives import CatalogEntry, Change, Record
 
 # A backend may have stored pickled records, which name their module in release 0.2.0.
 _sys.modules["velocity.py.backends.storage.primitives"] = _sys.modules[Record.__module__]

@@ -16,9 +16,9 @@ import velocity
 from support.processes.children import spawn
 from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually, read_some
-from velocity.py.cli import main
-from velocity.py.cli.program import make_parser
-from velocity.py.transfer import exporting
+from velocity.py.tools.cli import main
+from velocity.py.tools.cli.program import make_parser
+from velocity.py.tools.transfer import exporting
 
 ROOT = Path(velocity.__file__).parents[1]
 DOCS = Path(__file__).parents[2] / "docs"  # next to the tests, even with an installed wheel

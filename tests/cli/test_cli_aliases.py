@@ -10,9 +10,9 @@ import pytest
 
 import velocity
 from support.cluster.clusters import free_ports
-from velocity.py.cli import main
-from velocity.py.cli.admin import cluster
-from velocity.py.cli.program import make_parser
+from velocity.py.tools.cli import main
+from velocity.py.tools.cli.admin import cluster
+from velocity.py.tools.cli.program import make_parser
 
 DATABASE = "--help --data-dir --storage-mode --connect --tls-ca --tls-cert --tls-key"
 RELEASED_OPTIONS = {

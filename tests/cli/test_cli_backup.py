@@ -12,7 +12,7 @@ import pytest
 import velocity
 from support.threads import running
 from support.waiting import DEADLINE
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 
 
 @pytest.fixture

@@ -19,9 +19,9 @@ from support.cluster.clusters import free_ports
 from support.processes.children import spawn
 from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually
-from velocity.py.cli import main
-from velocity.py.cli.admin import top
-from velocity.py.cli.common import database
+from velocity.py.tools.cli import main
+from velocity.py.tools.cli.admin import top
+from velocity.py.tools.cli.common import database
 
 TLS = "--tls-ca certs/ca.pem --tls-cert certs/n1.pem --tls-key certs/n1.key"
 NODE = "serve --node-id n1 --listen 127.0.0.1:PORT"

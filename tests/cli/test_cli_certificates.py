@@ -18,8 +18,8 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 import velocity
 from support.certificates import HOST, Authority
 from support.waiting import DEADLINE
-from velocity.py.cli import main
 from velocity.py.monitoring.certificate import certificate_end
+from velocity.py.tools.cli import main
 
 pytestmark = pytest.mark.unsampled
 
@@ -43,8 +43,8 @@ def signing_with(tool):
 
 
 def forget_authority(patch):
-    patch.delitem(sys.modules, "velocity.py.cli.admin.authority", raising=False)
-    patch.delattr("velocity.py.cli.admin.authority", raising=False)
+    patch.delitem(sys.modules, "velocity.py.tools.cli.admin.authority", raising=False)
+    patch.delattr("velocity.py.tools.cli.admin.authority", raising=False)
 
 
 @pytest.fixture(params=TOOLS)

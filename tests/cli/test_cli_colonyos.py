@@ -10,11 +10,11 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
-from velocity.py.cli import main
-from velocity.py.cli.colonyos.serving import PACKAGES
-from velocity.py.cli.colonyos.variables import read_certificate, read_settings
-from velocity.py.cli.program import make_parser
 from velocity.py.colonyos.server.settings import ServerSettings
+from velocity.py.tools.cli import main
+from velocity.py.tools.cli.colonyos.serving import PACKAGES
+from velocity.py.tools.cli.colonyos.variables import read_certificate, read_settings
+from velocity.py.tools.cli.program import make_parser
 
 pytest.importorskip("uvloop")
 

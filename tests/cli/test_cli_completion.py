@@ -10,7 +10,7 @@ import pytest
 
 from support.processes.terminal import dialogue
 from support.waiting import DEADLINE
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 
 COMPLETED = {
     "statu": "status",

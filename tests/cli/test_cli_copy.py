@@ -15,8 +15,8 @@ from support.copying import MARKER, check_kills, command, contents, fill, interr
 from support.handshakes import rejecting_server
 from support.processes.programs import Program
 from support.waiting import DEADLINE
-from velocity.py.cli import main
-from velocity.py.copying import mirror, pages
+from velocity.py.tools.cli import main
+from velocity.py.tools.copying import mirror, pages
 
 
 @pytest.fixture

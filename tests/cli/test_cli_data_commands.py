@@ -14,8 +14,8 @@ import pytest
 import velocity
 from support.processes.programs import Program
 from support.waiting import DEADLINE, read_some
-from velocity.py.cli import main
-from velocity.py.cli.data import search
+from velocity.py.tools.cli import main
+from velocity.py.tools.cli.data import search
 
 USERS = {"ada": {"age": 36, "tags": [1, 5]}, "bob": {"age": 17}, "cy": {"age": 50}}
 

@@ -11,7 +11,7 @@ import pytest
 
 import velocity
 from velocity._core.engine import work_count_start, work_examined
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 
 LONG = "12345678901234567890.1234567890"
 ORDER = {

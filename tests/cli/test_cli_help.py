@@ -13,9 +13,9 @@ import pytest
 
 import velocity
 from support.cluster.clusters import free_ports
-from velocity.py.cli import main
-from velocity.py.cli.common.groups import GROUPS
-from velocity.py.cli.program import make_parser
+from velocity.py.tools.cli import main
+from velocity.py.tools.cli.common.groups import GROUPS
+from velocity.py.tools.cli.program import make_parser
 
 PROGRAM = make_parser()
 COMMANDS = {

@@ -8,8 +8,8 @@ import pytest
 
 import velocity
 from support.queues import HOUR
-from velocity.py.cli import main
-from velocity.py.cli.program import make_parser
+from velocity.py.tools.cli import main
+from velocity.py.tools.cli.program import make_parser
 
 # Commands without --json: they have subcommands, no output, a format of their own, or a prompt.
 WITHOUT_JSON = {

@@ -8,8 +8,8 @@ import sys
 
 import pytest
 
-from velocity.py.cli import main
-from velocity.py.cli.data import queries
+from velocity.py.tools.cli import main
+from velocity.py.tools.cli.data import queries
 
 ORDER = {
     "net": {"$numberDecimal": "19.90"},

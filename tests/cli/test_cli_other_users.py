@@ -7,7 +7,7 @@ import os
 import pytest
 
 from support.processes.children import run_in_fork
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 
 SERVICE = 65534
 ROOT_COMMANDS = {

@@ -14,9 +14,9 @@ import pytest
 import velocity
 from support.processes.terminal import run_on_terminal
 from support.waiting import DEADLINE
-from velocity.py.cli import main
-from velocity.py.cli.common.table import one_line, print_table, width_of
-from velocity.py.cli.common.values import print_rows
+from velocity.py.tools.cli import main
+from velocity.py.tools.cli.common.table import one_line, print_table, width_of
+from velocity.py.tools.cli.common.values import print_rows
 
 
 @pytest.fixture
@@ -171,7 +171,7 @@ def test_colour_on_a_terminal_never_comes_from_a_document(data):
 
 def test_output_to_a_pipe_does_not_import_the_extra(data):
     program = (
-        "import sys; from velocity.py.cli import main; main(['find', 'users']);"
+        "import sys; from velocity.py.tools.cli import main; main(['find', 'users']);"
         "sys.exit(bool({'json5', 'prompt_toolkit', 'rich', 'shtab'} & sys.modules.keys()))"
     )
     subprocess.run([sys.executable, "-c", program], check=True, timeout=DEADLINE)

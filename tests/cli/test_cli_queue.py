@@ -17,8 +17,8 @@ from support.crash.files import state
 from support.processes.terminal import run_on_terminal
 from support.queues import HOUR, abandon, counted
 from support.waiting import DEADLINE
-from velocity.py.cli import main
-from velocity.py.cli.data import queues
+from velocity.py.tools.cli import main
+from velocity.py.tools.cli.data import queues
 
 CONTROLS = "a\x1b[2J\x9b\x7f\u202e\t\n\r\aå"
 COUNTS = {"delayed": 1, "ready": 2, "held": 1, "done": 1, "dead": 2}

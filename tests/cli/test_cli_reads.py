@@ -9,7 +9,7 @@ import pytest
 import velocity
 from support.crash.files import image, state
 from support.processes.children import run_in_fork
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 
 COMMANDS = {
     "verify": ["verify"],

@@ -13,8 +13,8 @@ import velocity
 from support.cluster.clusters import free_ports
 from support.importing import run
 from support.waiting import DEADLINE
-from velocity.py.cli import main
-from velocity.py.cli.program import make_parser
+from velocity.py.tools.cli import main
+from velocity.py.tools.cli.program import make_parser
 
 PROGRAM = make_parser()
 COMMANDS = {

@@ -9,10 +9,10 @@ import pytest
 
 import velocity
 from velocity import ConfigError
-from velocity.py.cli import main
-from velocity.py.cli.common.settings import Settings
-from velocity.py.cli.program import make_parser
-from velocity.py.cli.serving.options import server_config
+from velocity.py.tools.cli import main
+from velocity.py.tools.cli.common.settings import Settings
+from velocity.py.tools.cli.program import make_parser
+from velocity.py.tools.cli.serving.options import server_config
 
 NODE = """
 data_dir = "data"

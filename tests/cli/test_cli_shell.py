@@ -18,18 +18,18 @@ import velocity
 from support.processes.programs import Program
 from support.processes.terminal import dialogue
 from support.waiting import DEADLINE
-from velocity.py.cli import main
-from velocity.py.cli.program import make_parser
-from velocity.py.cli.tools.shell_completion import Completions
-from velocity.py.cli.tools.shell_history import HISTORY_MAX, HistoryFile
-from velocity.py.cli.tools.shell_words import split, statements
-from velocity.py.formats.errors import InputError
+from velocity.py.tools.cli import main
+from velocity.py.tools.cli.program import make_parser
+from velocity.py.tools.cli.utilities.shell_completion import Completions
+from velocity.py.tools.cli.utilities.shell_history import HISTORY_MAX, HistoryFile
+from velocity.py.tools.cli.utilities.shell_words import split, statements
+from velocity.py.tools.formats.errors import InputError
 
 PROMPT = "velocity>"
 TIMING = r"\([\d.]+ (µs|ms|s|min \d+ s)\)"
 WITHOUT_EXTRA = (
     "import sys; sys.modules.update(json5=None, prompt_toolkit=None, rich=None);"
-    "from velocity.py.cli import main; sys.exit(main())"
+    "from velocity.py.tools.cli import main; sys.exit(main())"
 )
 
 

@@ -13,7 +13,7 @@ from support.waiting import DEADLINE, eventually
 
 INTERRUPT_EACH_LINE = """
 import itertools, signal, sys
-from velocity.py.cli.serving.signals import handling_signals
+from velocity.py.tools.cli.serving.signals import handling_signals
 
 for target in itertools.count():
     events = itertools.count()
@@ -44,7 +44,7 @@ def test_a_signal_at_any_line_of_the_wait_is_noticed():
 # A handler outlasts the wait that it interrupts, as any handler can on a busy server.
 SLOW_HANDLER = """
 import os, signal, sys, time
-from velocity.py.cli.program import main
+from velocity.py.tools.cli.program import main
 
 def outlast_the_wait(number, frame):
     time.sleep(0.3)
@@ -77,8 +77,8 @@ def test_sighup_is_applied_after_a_handler_has_outlasted_the_wait(tmp_path):
 # The command gets a signal, and then more of them while it cleans up.
 SIGNALS_DURING_CLEANUP = """
 import argparse, contextlib, itertools, signal, sys, time
-from velocity.py.cli.common.running import run_command
-from velocity.py.cli.serving.signals import handling_signals
+from velocity.py.tools.cli.common.running import run_command
+from velocity.py.tools.cli.serving.signals import handling_signals
 
 def run(options):
     with handling_signals() if options.command == "serve" else contextlib.nullcontext():

@@ -12,7 +12,7 @@ import pytest
 import velocity
 from support.cluster.clusters import free_ports
 from support.processes.children import spawn
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 
 
 @pytest.fixture

@@ -10,8 +10,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from velocity.py.formats.errors import InputError
-from velocity.py.formats.json_text import dump_json, from_plain, load_fields, load_json, to_plain
+from velocity.py.tools.formats.errors import InputError
+from velocity.py.tools.formats.json_text import (
+    dump_json,
+    from_plain,
+    load_fields,
+    load_json,
+    to_plain,
+)
 
 EAST = timezone(timedelta(hours=5, minutes=30))
 times = st.datetimes(

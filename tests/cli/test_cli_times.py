@@ -4,7 +4,7 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
-from velocity.py.formats.json_text import parse_time
+from velocity.py.tools.formats.json_text import parse_time
 
 NOON = datetime(2026, 5, 1, 12, tzinfo=timezone.utc)
 

@@ -6,8 +6,8 @@ import json
 
 import velocity
 from examples.sqlite_backend.velocity_sqlite import SQLiteBackend
-from velocity.py.cli import main
-from velocity.py.cli.admin import top
+from velocity.py.tools.cli import main
+from velocity.py.tools.cli.admin import top
 
 
 def test_json_lines_in_a_pipe(tmp_path, capsys, monkeypatch):

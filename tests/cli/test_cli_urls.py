@@ -13,7 +13,7 @@ from support.access import GRANTS
 from support.crash.files import state
 from support.processes.terminal import run_on_terminal
 from support.waiting import DEADLINE
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 
 MISPLACED = [
     "URL", "stat --connect URL", "stats URL", "stats --conect=URL", "stats --connectURL",

@@ -18,7 +18,7 @@ from support.importing import run
 from support.manual import ROOT
 from support.processes.programs import Program
 from support.waiting import DEADLINE
-from velocity.py.formats import sqlite_tables
+from velocity.py.tools.formats import sqlite_tables
 
 pytestmark = pytest.mark.unsampled
 
@@ -170,7 +170,7 @@ def test_a_write_error_or_kill_during_the_commit_changes_no_table(handler, code)
     before = rows("users"), rows("sqlite_master")
     program = f"""
 import resource, signal, sys
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 signal.signal(signal.SIGXFSZ, signal.{handler})
 resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
 resource.setrlimit(resource.RLIMIT_FSIZE, ({APP.stat().st_size + 50_000},) * 2)

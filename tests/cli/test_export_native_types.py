@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 import velocity
-from velocity.py.cli import main
-from velocity.py.formats.readers import FORMATS
+from velocity.py.tools.cli import main
+from velocity.py.tools.formats.readers import FORMATS
 
 for library in "bson", "msgpack", "ruamel.yaml":
     pytest.importorskip(library)

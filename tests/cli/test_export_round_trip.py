@@ -10,8 +10,8 @@ from datetime import datetime, timezone
 import pytest
 
 import velocity
-from velocity.py.cli import main
-from velocity.py.formats.selection import Selection
+from velocity.py.tools.cli import main
+from velocity.py.tools.formats.selection import Selection
 
 FORMULAS = ["=1+1", "@SUM(A1)", "+A1", "-A1", "'=1", "''@x", "＝1+1", '=a,"b";c']
 PADDED = [" =1+1", "\t=1+1", "\n=1+1", "\u00a0@x"]  # values only: import trims column names

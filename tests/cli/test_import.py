@@ -17,10 +17,10 @@ from hypothesis import strategies as st
 
 import velocity
 from support.waiting import DEADLINE
-from velocity.py.cli import main
-from velocity.py.formats import json_values
-from velocity.py.formats.notes import Notes
-from velocity.py.formats.streams import Text
+from velocity.py.tools.cli import main
+from velocity.py.tools.formats import json_values
+from velocity.py.tools.formats.notes import Notes
+from velocity.py.tools.formats.streams import Text
 
 ROOT = Path(velocity.__file__).parents[1]
 
@@ -290,7 +290,7 @@ def run_and_signal(tmp_path, signal, *arguments):
     """Run a command in a process that gets a signal after 3,000 documents."""
     code = (
         "import os, signal, sys\n"
-        "from velocity.py.cli import main; from velocity.py.cli.common import console\n"
+        "from velocity.py.tools.cli import main; from velocity.py.tools.cli.common import console\n"
         # These signals may be ignored when the tests run in the background.
         "signal.signal(signal.SIGHUP, signal.SIG_DFL)\n"
         "signal.signal(signal.SIGINT, signal.default_int_handler)\n"

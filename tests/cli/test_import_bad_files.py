@@ -17,11 +17,11 @@ import pytest
 
 import velocity
 from support.waiting import DEADLINE
-from velocity.py.cli import main
-from velocity.py.formats.errors import InputError
-from velocity.py.formats.json_text import from_plain
-from velocity.py.formats.options import ReadOptions
-from velocity.py.formats.readers import read
+from velocity.py.tools.cli import main
+from velocity.py.tools.formats.errors import InputError
+from velocity.py.tools.formats.json_text import from_plain
+from velocity.py.tools.formats.options import ReadOptions
+from velocity.py.tools.formats.readers import read
 
 pytestmark = pytest.mark.slow
 
@@ -134,7 +134,7 @@ BOMBS = {
 }
 CAPPED = """
 import resource, sys
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 if sys.argv[2].endswith("parquet"):
     import pyarrow.compute, pyarrow.parquet
 with open("/proc/self/statm") as file:

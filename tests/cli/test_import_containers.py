@@ -17,10 +17,10 @@ import pytest
 
 import velocity
 from support.waiting import DEADLINE
-from velocity.py.cli import main
-from velocity.py.formats.errors import InputError
-from velocity.py.formats.options import ReadOptions
-from velocity.py.formats.readers import read
+from velocity.py.tools.cli import main
+from velocity.py.tools.formats.errors import InputError
+from velocity.py.tools.formats.options import ReadOptions
+from velocity.py.tools.formats.readers import read
 
 CSV, ROWS = b"name,n\nAnn,1\nBob,2\n", [{"name": "Ann", "n": 1}, {"name": "Bob", "n": 2}]
 CELLS = [["name", "n"], ["Ann", 1], ["Bob", 2]]

@@ -16,12 +16,12 @@ from contextlib import ExitStack, closing
 
 import pytest
 
-from velocity.py.cli import main
-from velocity.py.formats.compressions import compressed
-from velocity.py.formats.errors import InputError
-from velocity.py.formats.options import ReadOptions
-from velocity.py.formats.readers import read
-from velocity.py.formats.streams import buffered
+from velocity.py.tools.cli import main
+from velocity.py.tools.formats.compressions import compressed
+from velocity.py.tools.formats.errors import InputError
+from velocity.py.tools.formats.options import ReadOptions
+from velocity.py.tools.formats.readers import read
+from velocity.py.tools.formats.streams import buffered
 
 bson = pytest.importorskip("bson")
 msgpack = pytest.importorskip("msgpack")

@@ -18,7 +18,7 @@ from uuid import UUID
 import pytest
 
 import velocity
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 
 bson = pytest.importorskip("bson")
 openpyxl = pytest.importorskip("openpyxl")

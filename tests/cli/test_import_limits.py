@@ -18,7 +18,7 @@ ROOT = Path(velocity.__file__).parents[1]
 MEMORY = 400 << 20  # in addition to the address space that the interpreter starts with
 PROGRAM = f"""
 import resource, sys
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 with open("/proc/self/statm") as status:
     limit = int(status.read().split()[0]) * resource.getpagesize() + {MEMORY}
 resource.setrlimit(resource.RLIMIT_AS, (limit, limit))

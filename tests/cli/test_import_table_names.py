@@ -7,7 +7,7 @@ from contextlib import closing
 
 import pytest
 
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 
 
 def write_json(path):

@@ -13,7 +13,7 @@ from decimal import Decimal
 import pytest
 
 import velocity
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 
 bson = pytest.importorskip("bson")
 msgpack = pytest.importorskip("msgpack")

@@ -4,9 +4,9 @@ from argparse import Namespace
 
 import pytest
 
-from velocity.py.cli.common.options import token_of
-from velocity.py.cli.serving.access import http_token
-from velocity.py.formats.errors import InputError
+from velocity.py.tools.cli.common.options import token_of
+from velocity.py.tools.cli.serving.access import http_token
+from velocity.py.tools.formats.errors import InputError
 
 
 @pytest.fixture(params=[token_of, http_token])

@@ -14,7 +14,7 @@ from support.cluster.clusters import ROOT, free_ports
 from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually
 from velocity import ClusterConfig, Config, TLSConfig, VelocityDB
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 
 
 @pytest.fixture

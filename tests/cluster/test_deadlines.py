@@ -19,7 +19,7 @@ from support.pauses import paused_raft
 from support.waiting import DEADLINE, eventually, run_async
 from velocity import QueryTimeoutError, UnavailableError
 from velocity._core.waiting import PendingRequest, Wait, steady_clock
-from velocity.py.api.outcomes import add_attempt, add_progress
+from velocity.py.api.writes.outcomes import add_attempt, add_progress
 from velocity.py.cluster.raft.entries import NO_DEADLINE, CallBatch, pack, unpack, with_time
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.state import fences

@@ -18,7 +18,7 @@ from support.waiting import DEADLINE, eventually
 from support.watching import drain
 from velocity.py.api.methods import METHODS
 from velocity.py.api.queue.documents import INDEXES, KEY_INDEX, SETTINGS
-from velocity.py.api.watch import SLICE
+from velocity.py.api.reads.watch import SLICE
 from velocity.py.cluster.raft import entries
 from velocity.py.cluster.raft.capabilities import NEWEST_VERSION
 from velocity.py.cluster.raft.members import Members

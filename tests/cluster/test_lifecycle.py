@@ -25,7 +25,7 @@ from velocity.py.cluster.node import lifecycle
 from velocity.py.cluster.raft.timing import Timing
 from velocity.py.cluster.state.replica import _applying
 from velocity.py.cluster.state.replica_backend import ReplicaConfig
-from velocity.py.console.server import PageServer
+from velocity.py.tools.console.server import PageServer
 from velocity.py.values.clock import fixed_time
 from velocity.py.wire.addresses import address_of
 

@@ -13,7 +13,7 @@ import velocity
 from support.cluster.clusters import Cluster
 from support.native_order import ORDER, assert_orders, create_orders, is_order
 from support.waiting import DEADLINE, eventually
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 
 pytestmark = pytest.mark.slow
 

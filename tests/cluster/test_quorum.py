@@ -13,9 +13,9 @@ from support.pauses import paused
 from support.waiting import DEADLINE, eventually, run_async
 from velocity import BatchOperation
 from velocity.py.aio.database import AsyncVelocityDB
-from velocity.py.cli import main
 from velocity.py.cluster.raft.timing import Timing
 from velocity.py.runtime.runner import Runner
+from velocity.py.tools.cli import main
 
 
 @pytest.mark.slow

@@ -12,7 +12,7 @@ from velocity.py.cluster.node import (
 )
 from velocity.py.cluster.raft.log import RaftLog
 from velocity.py.cluster.raft.members import Members
-from velocity.py.simulation.disks import SimulatedLogStore
+from velocity.py.tools.simulation.disks import SimulatedLogStore
 
 MEMBERS = Members(("n1",))
 

@@ -15,7 +15,7 @@ from support.cluster.deployment import Deployment
 from support.cluster.partitions import Balancer
 from support.threads import repeating
 from support.waiting import DEADLINE, eventually, repeat_until
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 
 pytestmark = pytest.mark.slow
 

@@ -17,9 +17,9 @@ from support.processes.children import run_in_fork
 from support.waiting import eventually
 from velocity import ClusterConfig
 from velocity._core import engine
-from velocity.py.cli import main
 from velocity.py.cluster.recover import recover
 from velocity.py.cluster.replay import open_stopped
+from velocity.py.tools.cli import main
 
 TIMEOUT = 60
 EXPECTED = {

@@ -10,7 +10,7 @@ import pytest
 import velocity
 from support.cluster.clusters import Cluster
 from support.waiting import eventually
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 
 
 @pytest.fixture

@@ -17,13 +17,13 @@ from support.cluster.raft_logs import UNKNOWN_CALL, append, calls_on, entry_of
 from support.faults import fault
 from support.waiting import DEADLINE
 from velocity.py.api.methods import MERGE
-from velocity.py.cli import main
 from velocity.py.cluster.raft.capabilities import NEWEST_VERSION
 from velocity.py.cluster.raft.log import DATA
 from velocity.py.cluster.raft.members import CONFIGURATION
 from velocity.py.cluster.recover import recover
 from velocity.py.cluster.skipped import Skipping
 from velocity.py.embedded import indexes
+from velocity.py.tools.cli import main
 from velocity.py.wire.values import encoded
 
 COMMANDS = "recover", "backup", "export"

@@ -12,7 +12,7 @@ import velocity
 from support.cluster.clusters import free_ports
 from support.waiting import DEADLINE, accept, eventually, receive, wait_until_closed
 from velocity import ClusterConfig, TLSConfig
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 
 HOST = "127.0.0.1"
 

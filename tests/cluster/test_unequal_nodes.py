@@ -13,11 +13,11 @@ import velocity
 from support.cluster.unequal_nodes import NAMES, UnequalNodes
 from support.threads import run_threads
 from support.waiting import attempts, eventually, repeat_until
-from velocity.py.simulation.arguments import JOBS, LARGE
-from velocity.py.simulation.contents import compare
-from velocity.py.simulation.disks import InvariantViolation
-from velocity.py.simulation.ledger import Ledger
-from velocity.py.simulation.workload import Workload, create_collections
+from velocity.py.tools.simulation.arguments import JOBS, LARGE
+from velocity.py.tools.simulation.contents import compare
+from velocity.py.tools.simulation.disks import InvariantViolation
+from velocity.py.tools.simulation.ledger import Ledger
+from velocity.py.tools.simulation.workload import Workload, create_collections
 
 CALLERS = 2  # per node
 LOCAL_HOUR = [{"$set": {"h": {"$hour": {"date": "$$NOW", "timezone": "Europe/Oslo"}}}}]

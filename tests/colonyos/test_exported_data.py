@@ -6,7 +6,7 @@ import pytest
 
 import velocity
 from velocity.colonyos import Colony, ColonyOSAdapter
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 
 
 def imported(tmp_path, *options):

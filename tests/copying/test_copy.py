@@ -13,8 +13,8 @@ import pytest
 import velocity
 from support.copying import MARKER, ODD, churn, contents, documents, fill, interrupt
 from velocity._core.engine import make_documents
-from velocity.py.copying import mirror, pages, writer
 from velocity.py.embedded.metadata import QUEUE_RULES, read_metadata
+from velocity.py.tools.copying import mirror, pages, writer
 
 
 def test_between_directories_and_servers(source, target, tmp_path):

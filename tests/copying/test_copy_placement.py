@@ -6,8 +6,8 @@ import json
 
 import velocity
 from support.copying import unsharded
-from velocity.py.cli.program import main
 from velocity.py.colonyos.storage.collections import LAYOUTS
+from velocity.py.tools.cli.program import main
 
 
 def test_it_lasts_through_reopening_a_restore_and_a_copy(tmp_path, capsys):

@@ -6,7 +6,7 @@ import random
 from contextlib import closing
 
 import velocity
-from velocity.py.copying import feeds
+from velocity.py.tools.copying import feeds
 
 
 def test_a_server_summarizes_changes(tmp_path, monkeypatch):

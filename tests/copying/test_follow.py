@@ -12,8 +12,8 @@ import pytest
 import velocity
 from support.copying import MARKER, Interrupted, check_live_move, churn, contents, fill, follow
 from support.waiting import DEADLINE
-from velocity.py.copying import feeds, follower, job, mirror, pages, writer
 from velocity.py.embedded import follower as read_only
+from velocity.py.tools.copying import feeds, follower, job, mirror, pages, writer
 
 
 @pytest.fixture(autouse=True)

@@ -12,7 +12,7 @@ import pytest
 import velocity
 from support.copying import MARKER, Interrupted, churn, contents, fill, follow
 from support.waiting import DEADLINE, eventually
-from velocity.py.copying import feeds, follower, mirror, pages
+from velocity.py.tools.copying import feeds, follower, mirror, pages
 
 COUNT = 400
 

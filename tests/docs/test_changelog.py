@@ -10,8 +10,8 @@ import pytest
 
 import velocity
 from support.manual import ROOT, read_page
-from velocity.py.cli.program import make_parser
 from velocity.py.runtime.aliases import ALIASES
+from velocity.py.tools.cli.program import make_parser
 
 LINE_MAX = 130  # characters, without the targets of links
 CHANGELOG = read_page("CHANGELOG.md")

@@ -28,7 +28,7 @@ RETURNED = (
     "velocity.py.aio.cluster.AsyncCluster",
     "velocity.py.api.cluster.Cluster",
     "velocity.py.api.memoized.CacheInfo",
-    "velocity.py.api.memoized.Memoized",
+    "velocity.py.api.memoized.functions.Memoized",
     "velocity.py.monitoring.metrics.Metrics",
     "velocity.py.server.serving.Server",
 )
@@ -142,9 +142,9 @@ def test_reference_hides_aliases():
     [
         "velocity",
         "velocity.py.api.collection",
-        "velocity.py.api.memoize",
+        "velocity.py.api.memoized.decorator",
         "velocity.py.api.open",
-        "velocity.py.api.transaction",
+        "velocity.py.api.transactions.transaction",
         "velocity.py.api.typed.collection",
         "velocity.py.schema.definition",
     ],

@@ -12,7 +12,7 @@ import pytest
 
 from support.manual import PAGES, ROOT, blocks_of, read_page, run_examples
 from support.waiting import DEADLINE
-from velocity.py.cli.program import make_parser
+from velocity.py.tools.cli.program import make_parser
 
 pytestmark = pytest.mark.unsampled
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from support.manual import read_page
-from velocity.py.cli.program import make_parser
+from velocity.py.tools.cli.program import make_parser
 
 CONTAINER = re.compile(r"command: \[velocity, (.*)\]\n +args:\n((?: +- --.*\n)+)")
 

@@ -85,7 +85,7 @@ def test_no_birthday_is_lost(example):
     assert example["users"]["ada"]["age"] == 37 + TOTAL
 
 
-@pytest.mark.races("velocity/py/api/transaction.py#Transaction")
+@pytest.mark.races("velocity/py/api/transactions/transaction.py#Transaction")
 def test_transfers_keep_the_sum(example):
     example.race(example.prepare("db.run_transaction"))
     assert [each["balance"] for each in example["accounts"].scan()] == [
@@ -337,7 +337,9 @@ def test_a_migration_includes_concurrent_writes(example):
     "name",
     [
         pytest.param("price", marks=pytest.mark.races("docs/guides/caching.md#memoization")),
-        pytest.param("square", marks=pytest.mark.races("velocity/py/api/memoize.py#memoize")),
+        pytest.param(
+            "square", marks=pytest.mark.races("velocity/py/api/memoized/decorator.py#memoize")
+        ),
     ],
 )
 def test_a_memoized_function_is_computed_once(example, name):

@@ -6,8 +6,8 @@ import pytest
 
 import velocity
 from velocity._core.engine import file_watch
-from velocity.py.api import attempts
 from velocity.py.api.handles import CollectionEntries
+from velocity.py.api.writes import attempts
 
 
 @pytest.fixture(autouse=True)

@@ -26,7 +26,7 @@ from velocity import (
     UniqueError,
     VelocityError,
 )
-from velocity.py.api.transaction import DirectTransaction
+from velocity.py.api.transactions.transaction import DirectTransaction
 
 
 @pytest.fixture

@@ -20,8 +20,9 @@ from support.same import same
 from support.waiting import DEADLINE
 from velocity import BatchOperation, Schema
 from velocity._core.document import order_key
-from velocity.py.api import batch, filtered_writes
 from velocity.py.api.collection import Collection
+from velocity.py.api.transactions import batch
+from velocity.py.api.writes import filtered_writes
 from velocity.py.embedded.backend import EmbeddedBackend
 from velocity.py.embedded.collection import EmbeddedCollection
 

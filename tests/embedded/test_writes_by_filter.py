@@ -11,7 +11,7 @@ import velocity
 from support.threads import run_threads
 from support.waiting import DEADLINE
 from velocity._core import engine
-from velocity.py.api import id_spool
+from velocity.py.api.writes import id_spool
 from velocity.py.embedded.backend import EmbeddedBackend
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.embedded.streams import Stream

@@ -2,9 +2,9 @@
  *
  * Input: u8 count of names, u16 size of the body, the body, the program.
  */
-#include "value/edit.h"
 #include "documents.h"
-#include "serve/fast_path.h"
+#include "serve/protocol/fast_path.h"
+#include "value/edit.h"
 
 /* Whether applying a program twice must give the same bytes as applying it once. */
 static bool is_idempotent(const uint8_t *edits, size_t size) {

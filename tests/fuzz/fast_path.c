@@ -3,8 +3,8 @@
  * Input: u8 kind (even: ids, odd: operations; above 127: a reply, with the number of ids in the
  * remaining bits), u8 count of names, then the payload.
  */
-#include "serve/fast_path.h"
 #include "fuzz.h"
+#include "serve/protocol/fast_path.h"
 #include "value/record.h"
 
 static vel_names *some_names(uint8_t count) {

@@ -2,9 +2,9 @@
  *
  * Input: u8 chunk size, then the stream. The same messages must come out for every chunk size.
  */
-#include "serve/frame.h"
 #include "base/xxh3.h"
 #include "fuzz.h"
+#include "serve/protocol/frame.h"
 
 typedef struct {
     uint64_t hash;

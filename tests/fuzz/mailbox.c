@@ -2,9 +2,9 @@
  *
  * Input: u8 kind, u32 size, then the contents of the mailbox.
  */
-#include "serve/mailbox.h"
 #include "fuzz.h"
-#include "serve/frame.h"
+#include "serve/protocol/frame.h"
+#include "serve/transport/mailbox.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     if (size < 5) return 0;

@@ -2,9 +2,9 @@
  *
  * Input: the payload of a CALL.
  */
-#include "serve/query_call.h"
 #include "db/write.h"
 #include "fuzz.h"
+#include "serve/protocol/query_call.h"
 #include "value/edit.h"
 #include "value/value_key.h"
 

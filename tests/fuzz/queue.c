@@ -1,6 +1,6 @@
 /* queue.c: the calls on a job queue, in the form that the core decodes itself. */
 #include "documents.h"
-#include "serve/queue_request.h"
+#include "serve/protocol/queue_request.h"
 
 static void check_job(job_target job, const uint8_t *data, size_t size) {
     CHECK(job.id.size && job.id.size <= ID_SIZE_MAX && utf8_valid(job.id.at, job.id.size));

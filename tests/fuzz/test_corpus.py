@@ -225,7 +225,9 @@ def test_sources_listed_in_the_fuzz_script_exist():
     root = Path(__file__).parents[2]
     named = re.findall(r"^(?:core|codec)=\(([^)]*)", (root / "tools" / "fuzz.sh").read_text(), re.M)
     assert len(named) == 2
-    assert set(" ".join(named).split()) <= {path.stem for path in root.glob("velocity/_core/*/*.c")}
+    assert set(" ".join(named).split()) <= {
+        path.stem for path in root.glob("velocity/_core/*/**/*.c")
+    }
 
 
 def test_unpack_and_pack_round_trip(tmp_path, monkeypatch):

@@ -1,6 +1,6 @@
 /* transaction.c: the calls of a client's transaction, in the form that the core decodes itself. */
 #include "documents.h"
-#include "serve/transaction_request.h"
+#include "serve/protocol/transaction_request.h"
 #include "value/record.h"
 #include "value/value_inline.h"
 

@@ -7,8 +7,8 @@ from contextlib import contextmanager
 import pytest
 
 from support.queues import HOUR
-from velocity.py.cli import main
 from velocity.py.integrations.databases import database
+from velocity.py.tools.cli import main
 
 
 @pytest.fixture

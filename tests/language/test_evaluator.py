@@ -16,7 +16,7 @@ from support.random_pipelines import PARTS, STRINGS, UNITS, RandomPipelines
 from velocity import MemoryLimitError, QueryError, QueryTimeoutError, SchemaError
 from velocity._core.engine import Evaluator
 from velocity._core.limits import Limits
-from velocity.py.api import aggregation
+from velocity.py.api.reads import aggregation
 from velocity.py.embedded import pipelines
 from velocity.py.language import expr_conditions
 from velocity.py.language.native.program import ACCUMULATORS, Op, Program

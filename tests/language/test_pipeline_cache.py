@@ -13,7 +13,7 @@ from support.random_pipelines import STRINGS, RandomPipelines
 from support.threads import run_threads
 from velocity import QueryError, VelocityError
 from velocity._core.filter import Filter
-from velocity.py.api import aggregation
+from velocity.py.api.reads import aggregation
 from velocity.py.language.native.program import ACCUMULATORS
 from velocity.py.values.clock import fixed_time
 

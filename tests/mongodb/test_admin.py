@@ -12,9 +12,9 @@ from prometheus_client import CollectorRegistry
 import velocity
 from support.mongodb import TIMEOUT, new_servers
 from support.waiting import eventually
-from velocity.py.cli import main
 from velocity.py.mongodb.definitions.catalog import ABANDONED, CATALOG
 from velocity.py.mongodb.maintenance.statistics import COUNTED_MAX
+from velocity.py.tools.cli import main
 
 
 def scraped(db):

@@ -14,7 +14,7 @@ import velocity
 from support.mongodb import TIMEOUT
 from support.processes.terminal import run_on_terminal
 from support.waiting import DEADLINE
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 
 PROGRAM = [sys.executable, "-m", "velocity"]
 

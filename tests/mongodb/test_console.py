@@ -5,7 +5,7 @@ from __future__ import annotations
 from support.console import attached, fetch, request
 from support.mongodb import TIMEOUT
 from support.waiting import DEADLINE, eventually
-from velocity.py.console import queries
+from velocity.py.tools.console import queries
 
 
 def test_the_console_shows_the_data_but_not_its_own_activity(db, url, monkeypatch):

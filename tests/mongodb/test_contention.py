@@ -21,8 +21,8 @@ from support.queues import HOUR
 from support.threads import run_threads
 from support.waiting import DEADLINE, run_async
 from velocity import BatchOperation, Compare
-from velocity.py.api import retries
 from velocity.py.api.methods import METHODS, Access
+from velocity.py.api.transactions import retries
 
 READS_MAX = 60  # of one call, far fewer than its attempts may take
 KINDS = {"plain": {}, "unique": {"consistency": "strong"}}  # the latter has no direct writes

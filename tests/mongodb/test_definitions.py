@@ -22,9 +22,9 @@ from velocity import (
     SchemaError,
     UniqueError,
 )
+from velocity.py.external import leases
 from velocity.py.mongodb.definitions import catalog, ddl, sealing
 from velocity.py.mongodb.definitions.catalog import CATALOG
-from velocity.py.storage import leases
 
 STRICT = Schema().add_field("n", "int").add_field("tag", "string", default="new")
 

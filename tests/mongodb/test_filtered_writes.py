@@ -11,7 +11,7 @@ import pytest
 import velocity
 from support.interleaving import after
 from support.mongodb import TIMEOUT, connect_impatiently
-from velocity.py.api.attempts import OPTIMISTIC_MAX
+from velocity.py.api.writes.attempts import OPTIMISTIC_MAX
 from velocity.py.mongodb.reads.queries import Query
 from velocity.py.mongodb.writes import locking
 

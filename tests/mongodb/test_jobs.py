@@ -23,13 +23,13 @@ from support.processes.programs import Program
 from support.threads import run_threads
 from support.waiting import DEADLINE, eventually, waitpid
 from velocity import Schema, SchemaError, UniqueError
+from velocity.py.external import abandoned, leases
+from velocity.py.external.pending import PENDING, packed_definition, violation
 from velocity.py.mongodb.definitions import ddl
 from velocity.py.mongodb.definitions.catalog import Catalog
-from velocity.py.mongodb.jobs import ranges
-from velocity.py.mongodb.jobs.check import Check
-from velocity.py.mongodb.jobs.fill import Fill
-from velocity.py.storage import abandoned, leases
-from velocity.py.storage.pending import PENDING, packed_definition, violation
+from velocity.py.mongodb.schema_changes import ranges
+from velocity.py.mongodb.schema_changes.check import Check
+from velocity.py.mongodb.schema_changes.fill import Fill
 
 COUNT = 100
 FREE = Schema().add_field("plan", "string", default="free")
@@ -52,8 +52,8 @@ _numbers = count()
 # It stops itself when it has recorded the keys of two pages, and saved that position.
 OWNER = f"""
 import os, signal, sys, velocity
-from velocity.py.mongodb.jobs import ranges
-from velocity.py.storage import leases
+from velocity.py.mongodb.schema_changes import ranges
+from velocity.py.external import leases
 ranges.PAGE_MAX, leases.RENEWAL, stops = 20, {DEADLINE}, [signal.SIGSTOP]
 
 def confirm(lease):

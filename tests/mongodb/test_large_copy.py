@@ -21,7 +21,7 @@ from support.capped import CAP, Capped
 from support.copying import MARKER, changing
 from support.mongodb import TIMEOUT, new_servers
 from support.waiting import DEADLINE, eventually
-from velocity.py.copying.checkpoint import Checkpoint
+from velocity.py.tools.copying.checkpoint import Checkpoint
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(sys.platform != "linux", reason="needs Linux")]
 

@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 import velocity
 from support import strategies
 from support.same import same
+from velocity.py.external.primitives import Record
 from velocity.py.mongodb.layout import decode_record, encode_record, encode_value, id_range
-from velocity.py.storage.primitives import Record
 
 DAY = timedelta(days=1, microseconds=-1)
 times = st.datetimes(timezones=st.timedeltas(-DAY, DAY).map(timezone) | st.just(timezone.utc))

@@ -19,9 +19,9 @@ from support.mongodb import TIMEOUT, new_servers
 from support.mongodb_traffic import received
 from support.seeds import SEED
 from support.waiting import eventually
-from velocity.py.cli import main
-from velocity.py.console.descriptions import describe_collection
 from velocity.py.language.expressions.sort import sort_key
+from velocity.py.tools.cli import main
+from velocity.py.tools.console.descriptions import describe_collection
 
 CASES = int(os.environ.get("VELOCITY_TEST_CASES", "25"))
 SIZE = 2000

@@ -16,7 +16,7 @@ from support.mongodb_dumps import stored_database
 from support.waiting import DEADLINE, eventually
 from velocity import Schema, UnavailableError
 from velocity.py.mongodb.definitions import catalog
-from velocity.py.mongodb.jobs.job import MongoJob
+from velocity.py.mongodb.schema_changes.job import MongoJob
 
 pytestmark = pytest.mark.slow
 

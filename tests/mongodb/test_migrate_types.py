@@ -17,8 +17,8 @@ from support.mongodb import TIMEOUT, connect_impatiently
 from support.mongodb_relay import Fault, Relay, nth
 from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually, wait_until_set
+from velocity.py.external import leases
 from velocity.py.mongodb.definitions import catalog, ddl
-from velocity.py.storage import leases
 
 TYPES = {"net": "decimal"}
 with_and_without_copy = pytest.mark.parametrize("types", [TYPES, {}], ids=["copy", "flag"])

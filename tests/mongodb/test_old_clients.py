@@ -16,7 +16,7 @@ from support.mongodb import TIMEOUT
 from support.mongodb_dumps import checking_validators, invalid_ids, migrate
 from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually
-from velocity.py.mongodb.jobs.job import MongoJob
+from velocity.py.mongodb.schema_changes.job import MongoJob
 
 OLD = os.environ.get("VELOCITY_0_2_PYTHON")
 pytestmark = pytest.mark.skipif(not OLD, reason="run it with `make upgrade`")

@@ -16,7 +16,7 @@ from support.mongodb import TIMEOUT, new_database
 from support.mongodb_relay import Fault, Relay, named, nth
 from support.waiting import DEADLINE, eventually
 from velocity import BatchOperation, NotFoundError, UnavailableError
-from velocity.py.api import bulk
+from velocity.py.api.writes import bulk
 from velocity.py.mongodb.definitions import catalog, ddl, sealing
 
 INC = {"$inc": {"n": 10}}

@@ -18,10 +18,10 @@ from support.stale_writes import WRITES, rename_at_each_step
 from support.threads import run_threads
 from support.waiting import DEADLINE, eventually, wait_until_set
 from velocity import NotFoundError
+from velocity.py.external import leases
 from velocity.py.mongodb.client.commands import Commands
 from velocity.py.mongodb.definitions import catalog, sealing
 from velocity.py.mongodb.writes import single
-from velocity.py.storage import leases
 
 
 @pytest.fixture(autouse=True)

@@ -13,8 +13,8 @@ from support.threads import run_threads
 from support.waiting import after_expiry
 from velocity import Schema, UniqueError
 from velocity.py.mongodb.definitions.catalog import Catalog
-from velocity.py.mongodb.jobs.job import MongoJob
 from velocity.py.mongodb.reads.source import Source
+from velocity.py.mongodb.schema_changes.job import MongoJob
 from velocity.py.mongodb.writes.key_locks import KeyLocks
 
 RACERS = 4

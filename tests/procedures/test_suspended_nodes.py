@@ -15,7 +15,7 @@ from support.cluster.clusters import Cluster
 from support.cluster.guide import commands
 from support.cluster.volumes import accepts_again, load, resize, volumes, write_matches
 from support.waiting import DEADLINE, eventually
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 
 pytestmark = pytest.mark.slow
 

@@ -14,13 +14,13 @@ import pytest
 
 import velocity
 from support.importing import imported, run
-from velocity.py.formats import streams
-from velocity.py.formats.csv import arrow_parser as csv_arrow
-from velocity.py.formats.csv import tokenizer
-from velocity.py.formats.errors import InputError
-from velocity.py.formats.options import ReadOptions
-from velocity.py.formats.readers import read
-from velocity.py.formats.streams import buffered
+from velocity.py.tools.formats import streams
+from velocity.py.tools.formats.csv import arrow_parser as csv_arrow
+from velocity.py.tools.formats.csv import tokenizer
+from velocity.py.tools.formats.errors import InputError
+from velocity.py.tools.formats.options import ReadOptions
+from velocity.py.tools.formats.readers import read
+from velocity.py.tools.formats.streams import buffered
 
 pytestmark = pytest.mark.slow
 

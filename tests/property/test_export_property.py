@@ -14,7 +14,7 @@ from datetime import datetime, timedelta, timezone
 import pytest
 
 import velocity
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 
 for library in ("bson", "msgpack", "openpyxl", "pyarrow", "ruamel.yaml"):
     pytest.importorskip(library)

@@ -14,7 +14,7 @@ import pytest
 
 import velocity
 from support.seeds import SEED
-from velocity.py.formats.readers import FORMATS
+from velocity.py.tools.formats.readers import FORMATS
 
 for library in ("bson", "msgpack", "openpyxl", "pyarrow", "ruamel.yaml"):
     pytest.importorskip(library)

@@ -8,7 +8,7 @@ import velocity
 from support.browser import Browser
 from support.waiting import DEADLINE
 from velocity.py.client import connection
-from velocity.py.console import queries
+from velocity.py.tools.console import queries
 
 
 @pytest.fixture(autouse=True)

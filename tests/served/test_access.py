@@ -18,8 +18,8 @@ from velocity._core.engine import WAITING, RemoteNames
 from velocity.py.api.methods import WIRE_METHODS, Access, Target
 from velocity.py.client.connection import Connection
 from velocity.py.client.server_info import ServerInfo
-from velocity.py.console.routes import ROUTES
-from velocity.py.console.server import PageServer
+from velocity.py.tools.console.routes import ROUTES
+from velocity.py.tools.console.server import PageServer
 from velocity.py.wire.addresses import address_of
 from velocity.py.wire.errors import error_of
 from velocity.py.wire.frames import CALL, ERROR, HELLO, WELCOME

@@ -125,7 +125,7 @@ import os, sys
 sys.modules["cryptography"] = None
 os.environ["PATH"] = ""
 import velocity
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 tls = velocity.TLSConfig("ca.pem", "server.pem", "server.key")
 with velocity.open() as db, velocity.serve(db, "127.0.0.1:0", tls=tls) as server:
     with velocity.connect(*server.addresses, tls=tls) as client:

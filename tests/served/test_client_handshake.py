@@ -12,7 +12,7 @@ from support.handshakes import rejecting_server
 from support.waiting import DEADLINE
 from velocity import ConfigError, PermissionDeniedError
 from velocity.backend import ConnectOptions
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 from velocity.py.wire.frames import FrameError
 from velocity.py.wire.handshake import check_hello, hello
 from velocity.py.wire.values import encoded

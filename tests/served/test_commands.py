@@ -7,7 +7,7 @@ import json
 import pytest
 
 import velocity
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 
 
 @pytest.fixture

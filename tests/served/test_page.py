@@ -11,9 +11,9 @@ import pytest
 
 import velocity
 from support.waiting import DEADLINE
-from velocity.py.cli import main
-from velocity.py.console import queries
-from velocity.py.console.server import PageServer
+from velocity.py.tools.cli import main
+from velocity.py.tools.console import queries
+from velocity.py.tools.console.server import PageServer
 from velocity.py.wire.addresses import address_of
 
 HOSTILE = "<img src=x onerror=\"document.title='caught'\">"

@@ -17,7 +17,7 @@ from support.console import attached, console, fetch
 from support.queues import HOUR
 from support.waiting import DEADLINE, eventually
 from velocity import Grant
-from velocity.py.console import queries, sampler
+from velocity.py.tools.console import queries, sampler
 
 pytestmark = pytest.mark.skipif(CHROMIUM is None, reason="needs Chromium")
 

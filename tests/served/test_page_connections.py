@@ -16,8 +16,8 @@ import pytest
 import velocity
 from support.console import console, fetch, request
 from support.waiting import DEADLINE, receive
-from velocity.py.console import connections
-from velocity.py.console.server import PageServer
+from velocity.py.tools.console import connections
+from velocity.py.tools.console.server import PageServer
 from velocity.py.wire.addresses import address_of
 
 CERTIFICATES = os.path.join(os.path.dirname(__file__), "certificates")

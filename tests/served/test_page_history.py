@@ -10,8 +10,8 @@ import velocity
 from support.console import console, fetch, request
 from support.waiting import eventually
 from velocity._core.engine import TIME_BOUNDS
-from velocity.py.console import sampler
-from velocity.py.console.history import POINTS_MAX, RANGES, SILENCE_MAX, History, Sample
+from velocity.py.tools.console import sampler
+from velocity.py.tools.console.history import POINTS_MAX, RANGES, SILENCE_MAX, History, Sample
 
 BUCKET = 5
 

@@ -10,7 +10,7 @@ import pytest
 
 import velocity
 from support.waiting import DEADLINE
-from velocity.py.console.server import PageServer
+from velocity.py.tools.console.server import PageServer
 from velocity.py.wire.addresses import address_of
 
 

@@ -8,7 +8,7 @@ import pytest
 
 import velocity
 from support.console import console, fetch
-from velocity.py.console import queries
+from velocity.py.tools.console import queries
 
 IDS = [f"k{n:03}" for n in range(300)]
 

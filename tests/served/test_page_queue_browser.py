@@ -13,7 +13,7 @@ import velocity
 from support.browser import CHROMIUM
 from support.console import console
 from support.queues import HOUR, counted
-from velocity.py.console.queues import actions, recorder, views
+from velocity.py.tools.console.queues import actions, recorder, views
 
 pytestmark = [pytest.mark.skipif(CHROMIUM is None, reason="needs Chromium"), pytest.mark.slow]
 

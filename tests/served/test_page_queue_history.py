@@ -13,9 +13,9 @@ import velocity
 from support.console import attached, console, fetch, request
 from support.queues import HOUR, abandon
 from support.waiting import eventually
-from velocity.py.console import sampler
-from velocity.py.console.queues import recorder, throughput
-from velocity.py.console.queues.throughput import Meter
+from velocity.py.tools.console import sampler
+from velocity.py.tools.console.queues import recorder, throughput
+from velocity.py.tools.console.queues.throughput import Meter
 
 
 @pytest.fixture(autouse=True)

@@ -13,7 +13,7 @@ from support.access import GRANTS
 from support.console import attached, console, fetch, post, request
 from support.queues import HOUR, abandon, counted
 from support.waiting import DEADLINE
-from velocity.py.console.queues import actions, jobs, views
+from velocity.py.tools.console.queues import actions, jobs, views
 
 
 @pytest.fixture

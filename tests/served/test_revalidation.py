@@ -13,7 +13,7 @@ from support.models.serializability import World
 from support.processes.owner import Owner
 from support.threads import repeating
 from support.waiting import DEADLINE
-from velocity.py.api import revalidation
+from velocity.py.api.transactions import revalidation
 from velocity.py.rpc.session import HANDLERS
 from velocity.py.server import welcome
 from velocity.py.wire.features import REVALIDATION

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 import velocity
-from velocity.py.api.paged_scan import PAGE_FIRST
+from velocity.py.api.reads.paged_scan import PAGE_FIRST
 from velocity.py.rpc.session import HANDLERS
 
 COUNT = 300

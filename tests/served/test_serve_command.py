@@ -18,7 +18,7 @@ import velocity
 from support.access import issue_certificates
 from support.processes.programs import Program
 from support.waiting import DEADLINE
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 
 
 @contextmanager
@@ -188,8 +188,8 @@ def test_process_with_share_true_connects_to_the_server(tmp_path):
 def test_signal_delivered_to_another_thread_stops_the_server(tmp_path):
     program = """
 import signal, sys, threading
-from velocity.py.cli import main
-from velocity.py.cli.serving import service
+from velocity.py.tools.cli import main
+from velocity.py.tools.cli.serving import service
 service.HEALTH_CHECK_INTERVAL = 3600
 threading.Thread(target=threading.Event().wait, daemon=True).start()
 signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])

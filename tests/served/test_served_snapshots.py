@@ -20,9 +20,9 @@ from support.processes.serve import ServeProcess
 from support.threads import repeating
 from support.waiting import DEADLINE, eventually, run_async
 from velocity import DatabaseClosedError, PermissionDeniedError, UnavailableError
-from velocity.py.cli import main
 from velocity.py.rpc import snapshots
 from velocity.py.server import welcome
+from velocity.py.tools.cli import main
 from velocity.py.wire.features import OFFERED, SNAPSHOTS
 
 

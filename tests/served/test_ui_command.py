@@ -20,10 +20,10 @@ from support.console import attached, fetch, request
 from support.processes.programs import Program
 from support.queues import HOUR
 from support.waiting import DEADLINE, eventually
-from velocity.py.cli import main
-from velocity.py.cli.common import database
-from velocity.py.console import sampler
-from velocity.py.console.sources import Source
+from velocity.py.tools.cli import main
+from velocity.py.tools.cli.common import database
+from velocity.py.tools.console import sampler
+from velocity.py.tools.console.sources import Source
 from velocity.py.wire.errors import unavailable
 
 APPLICATION = """

@@ -6,7 +6,7 @@ import pytest
 
 from support.cluster.scenarios import Stage
 from velocity.py.cluster.raft.divergence import DISPUTED, FORKED, OUTVOTED
-from velocity.py.simulation.disks import REQUEST
+from velocity.py.tools.simulation.disks import REQUEST
 
 
 class Disaster(Stage):

@@ -7,8 +7,8 @@ import random
 
 from velocity.py.cluster.raft.log import RaftLog
 from velocity.py.cluster.raft.members import Members
-from velocity.py.simulation.disks import SimulatedLogStore, SimulatedStateMachine
-from velocity.py.simulation.site import SimulatedConsensus
+from velocity.py.tools.simulation.disks import SimulatedLogStore, SimulatedStateMachine
+from velocity.py.tools.simulation.site import SimulatedConsensus
 
 
 def test_non_member_never_becomes_leader():

@@ -9,8 +9,8 @@ from velocity.py.cluster.raft.log import Members
 from velocity.py.cluster.state import outbox
 from velocity.py.cluster.state.chunks import merge_arguments
 from velocity.py.cluster.state.last_write_wins import Merger
-from velocity.py.simulation.disks import InvariantViolation
-from velocity.py.simulation.eventual import (
+from velocity.py.tools.simulation.disks import InvariantViolation
+from velocity.py.tools.simulation.eventual import (
     LAYOUT,
     NAME,
     EventualStateMachine,

@@ -6,8 +6,8 @@ import pytest
 
 from support.cluster.scenarios import Stage
 from velocity.py.cluster.raft.messages import Kind
-from velocity.py.simulation.disks import REQUEST
-from velocity.py.simulation.world import World
+from velocity.py.tools.simulation.disks import REQUEST
+from velocity.py.tools.simulation.world import World
 
 DELAY, HEARTBEAT = World.timing.commit_delay, World.timing.heartbeat
 

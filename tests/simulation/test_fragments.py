@@ -7,7 +7,7 @@ import random
 import pytest
 
 from velocity.py.cluster.raft.messages import Kind, pack, unpack
-from velocity.py.simulation.world import World
+from velocity.py.tools.simulation.world import World
 
 
 class Pair:

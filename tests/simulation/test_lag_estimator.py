@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from support.cluster.scenarios import Stage
-from velocity.py.simulation.disks import REQUEST
+from velocity.py.tools.simulation.disks import REQUEST
 
 
 @pytest.fixture

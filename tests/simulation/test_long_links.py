@@ -11,7 +11,7 @@ import pytest
 from support.cluster.scenarios import Stage
 from velocity.py.cluster.raft.messages import pack
 from velocity.py.cluster.raft.timing import Timing
-from velocity.py.simulation.disks import REQUEST
+from velocity.py.tools.simulation.disks import REQUEST
 
 MIB = 1 << 20
 LONG, SHORT = 0.15, 0.001  # round trips in seconds

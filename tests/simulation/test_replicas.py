@@ -29,12 +29,12 @@ from velocity.py.cluster.state.queues import Queues
 from velocity.py.cluster.state.replica import Replica
 from velocity.py.cluster.writes import proposer
 from velocity.py.cluster.writes.validation import Validator
-from velocity.py.simulation import queue_workload
-from velocity.py.simulation.disks import InvariantViolation
-from velocity.py.simulation.job_ledger import JobLedger
-from velocity.py.simulation.replica_node import ReplicaNode
-from velocity.py.simulation.replicas import ReplicaWorld
-from velocity.py.simulation.workload import DRAWN, EXEMPT, OF_A_NODE
+from velocity.py.tools.simulation import queue_workload
+from velocity.py.tools.simulation.disks import InvariantViolation
+from velocity.py.tools.simulation.job_ledger import JobLedger
+from velocity.py.tools.simulation.replica_node import ReplicaNode
+from velocity.py.tools.simulation.replicas import ReplicaWorld
+from velocity.py.tools.simulation.workload import DRAWN, EXEMPT, OF_A_NODE
 
 
 def test_every_method_is_drawn_or_exempt():
@@ -111,7 +111,7 @@ def random_numbers_are_drawn_on_each_node(monkeypatch):
 
 def only_the_contents_reveal_the_random_numbers(monkeypatch):
     random_numbers_are_drawn_on_each_node(monkeypatch)
-    monkeypatch.setattr("velocity.py.simulation.replicas.COMPARE_INTERVAL", 10)
+    monkeypatch.setattr("velocity.py.tools.simulation.replicas.COMPARE_INTERVAL", 10)
     monkeypatch.setattr(ReplicaNode, "check_checksum", lambda self: None)
     monkeypatch.setattr(ReplicaWorld, "check_replies", lambda *arguments: None)
 

@@ -8,7 +8,7 @@ import pytest
 
 from velocity._core.engine import set_fixed_time
 from velocity.py.cluster.raft.members import Members
-from velocity.py.simulation.eventual import EventualStateMachine
+from velocity.py.tools.simulation.eventual import EventualStateMachine
 from velocity.py.wire.values import encoded
 
 MEMBERS = Members(("a", "b", "c"))

@@ -7,9 +7,9 @@ import pytest
 from support.cluster.injected_faults import world_with
 from support.cluster.scenarios import SCENARIOS, play
 from velocity import CorruptionError
-from velocity.py.cli import main
-from velocity.py.simulation.disks import InvariantViolation
-from velocity.py.simulation.world import World
+from velocity.py.tools.cli import main
+from velocity.py.tools.simulation.disks import InvariantViolation
+from velocity.py.tools.simulation.world import World
 
 
 @pytest.mark.slow

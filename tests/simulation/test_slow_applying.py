@@ -7,8 +7,8 @@ from itertools import pairwise
 import pytest
 
 from support.cluster.scenarios import Stage
-from velocity.py.simulation.disks import REQUEST
-from velocity.py.simulation.site import ShortBacklog
+from velocity.py.tools.simulation.disks import REQUEST
+from velocity.py.tools.simulation.site import ShortBacklog
 
 
 @pytest.fixture

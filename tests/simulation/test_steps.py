@@ -6,7 +6,7 @@ import pytest
 
 from support.cluster.scenarios import Stage
 from velocity.py.cluster.raft.messages import Kind, append_entries, pack, unpack
-from velocity.py.simulation.disks import REQUEST
+from velocity.py.tools.simulation.disks import REQUEST
 
 VALID = {**append_entries(1, 1, 1, 1), "echo": [1, 0.5], "checksum": [1, 2], "until": [1, 0.5]}
 

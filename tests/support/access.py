@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 
 from velocity import Grant, TLSConfig
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 
 ROLES = ("read-only", "read-write", "admin")
 

@@ -11,7 +11,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 from velocity import TLSConfig
-from velocity.py.cli.admin.certificates import make_certificates
+from velocity.py.tools.cli.admin.certificates import make_certificates
 
 HOST = "127.0.0.1"
 

@@ -10,11 +10,11 @@ from urllib.parse import urlencode, urlsplit
 
 from support.waiting import DEADLINE, attempts
 from velocity import Config, UnavailableError
-from velocity.py.cli.common.database import attach
-from velocity.py.cli.common.options import address_of_server, resolve_place
-from velocity.py.cli.program import make_parser
-from velocity.py.console.server import PageServer
-from velocity.py.console.sources import AttachedSource
+from velocity.py.tools.cli.common.database import attach
+from velocity.py.tools.cli.common.options import address_of_server, resolve_place
+from velocity.py.tools.cli.program import make_parser
+from velocity.py.tools.console.server import PageServer
+from velocity.py.tools.console.sources import AttachedSource
 from velocity.py.wire.addresses import address_of
 
 

@@ -12,7 +12,7 @@ from typing import NamedTuple
 import pytest
 
 import velocity
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 
 
 class Outcome(NamedTuple):

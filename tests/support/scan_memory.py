@@ -14,7 +14,7 @@ from pathlib import Path
 
 import velocity
 from support.waiting import DEADLINE
-from velocity.py.cli.program import main as command_line
+from velocity.py.tools.cli.program import main as command_line
 
 STATUS = Path("/proc/self/status")  # unlike ru_maxrss, its peak excludes that of the parent
 ALL = {"n": {"$gte": 0}}

@@ -13,7 +13,7 @@ from velocity import BatchOperation, ConfigError, NotFoundError, Schema
 from velocity.backend import METHODS, Access, Record, make_documents
 from velocity.py.api.handles import ProxyCollection
 from velocity.py.api.queue.records import ClaimRequest
-from velocity.py.storage.pending import PENDING, metadata_of
+from velocity.py.external.pending import PENDING, metadata_of
 
 INC = {"$inc": {"n": 10}}
 LEASE = 7200 * 10**9

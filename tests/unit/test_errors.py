@@ -13,7 +13,7 @@ import pytest
 
 import velocity
 from velocity._core import errors
-from velocity.py.cli.common.running import REMEDIES
+from velocity.py.tools.cli.common.running import REMEDIES
 from velocity.py.wire import legacy
 from velocity.py.wire.errors import OUTCOME_TEXT, error_data, error_of
 from velocity.py.wire.handshake import STOP_NOTICE, shutting_down

@@ -40,17 +40,21 @@ SHARED = re.compile(
 OWN = re.compile(r"^(?:static|VEL_INLINE)[^;{}()=]*[ *](\w+)\(", re.MULTILINE)
 
 
+def layer_of(path):
+    return path.relative_to(CORE).parts[0]
+
+
 @pytest.fixture(scope="module")
 def code():
     """Each file's text without comments and strings."""
-    return {path: NOT_CODE.sub("", path.read_text()) for path in sorted(CORE.glob("*/*.[ch]"))}
+    return {path: NOT_CODE.sub("", path.read_text()) for path in sorted(CORE.glob("*/**/*.[ch]"))}
 
 
 @pytest.fixture(scope="module")
 def homes(code):
     """The layer in which each shared function is defined."""
     return {
-        name: path.parent.name
+        name: layer_of(path)
         for path, text in code.items()
         if path.suffix == ".c"
         for name in SHARED.findall(text)
@@ -58,7 +62,7 @@ def homes(code):
 
 
 def test_layers_match_the_build(code):
-    assert {path.parent.name for path in code} == set(LAYERS)
+    assert {layer_of(path) for path in code} == set(LAYERS)
     setup = (CORE.parents[1] / "setup.py").read_text()
     listed = re.search(r"^LAYERS = \((.*?)\)", setup, re.MULTILINE | re.DOTALL)[1]
     assert tuple(re.findall(r'"(\w+)"', listed)) == LAYERS
@@ -66,7 +70,7 @@ def test_layers_match_the_build(code):
 
 @pytest.mark.parametrize("layer", LAYERS)
 def test_layer_includes_only_lower_layers(layer):
-    for path in (CORE / layer).glob("*.[ch]"):
+    for path in (CORE / layer).rglob("*.[ch]"):
         for name in re.findall(r'^\s*#\s*include "(\w+)/', path.read_text(), re.MULTILINE):
             assert name not in LAYERS or LAYERS.index(name) <= LAYERS.index(layer), (
                 f"{path.name}: {name}"
@@ -78,6 +82,6 @@ def test_layer_calls_only_lower_layers(layer, code, homes):
     assert {"btree_insert", "engine_read", "engine_apply", "engine_open"} <= set(homes)
     later = {name for name, home in homes.items() if LAYERS.index(home) > LAYERS.index(layer)}
     for path, text in code.items():
-        if path.parent.name == layer:
+        if layer_of(path) == layer:
             called = set(re.findall(r"\b(\w+)\b", text)) - set(OWN.findall(text))
             assert not called & later, f"{path.name}: {called & later}"

@@ -35,8 +35,8 @@ def requiring(header):
 
 
 def test_functions_check_the_lock_that_they_require():
-    code = "\n".join(path.read_text() for path in sorted(CORE.glob("*/*.[ch]")))
-    required = set().union(*(requiring(header.read_text()) for header in CORE.glob("*/*.h")))
+    code = "\n".join(path.read_text() for path in sorted(CORE.glob("*/**/*.[ch]")))
+    required = set().union(*(requiring(header.read_text()) for header in CORE.glob("*/**/*.h")))
     assert {
         "publish_put",
         "index_plan",

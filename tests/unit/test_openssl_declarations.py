@@ -19,7 +19,7 @@ HEADERS = """
 _Static_assert(OPENSSL_VERSION_MAJOR == 3, "");
 """
 COMPARISON = """
-#include "serve/openssl.h"
+#include "serve/transport/openssl.h"
 #define REDECLARE(result, name, ...) result name(__VA_ARGS__);
 #define EXISTS(result, name, ...) _Static_assert(sizeof &name, #name);
 #define EQUAL(name, value) _Static_assert(name == value, #name);

@@ -33,6 +33,21 @@ def test_a_storage_backend_can_load_its_pickles_of_an_earlier_release(name):
     assert pickle.loads(f"cvelocity.py.backends.storage.primitives\n{name}\n.".encode()) is kind
 
 
+@pytest.mark.parametrize(
+    "module, name",
+    [
+        ("storage.primitives", "CatalogEntry"),
+        ("storage.primitives", "Change"),
+        ("storage.primitives", "Record"),
+        ("api.memoized", "CacheInfo"),
+    ],
+)
+def test_a_new_process_loads_the_pickles_of_a_class_that_has_moved(module, name):
+    pickled = f"cvelocity.py.{module}\n{name}\n.".encode()
+    program = f"import pickle; assert pickle.loads({pickled!r}).__name__ == {name!r}"
+    subprocess.run([sys.executable, "-c", program], check=True, timeout=60)
+
+
 def test_a_field_type_has_the_same_pickled_name_in_every_release():
     assert b"cvelocity.py.schema.definition\nFieldType\n" in pickle.dumps(velocity.FieldType.INT, 0)
 

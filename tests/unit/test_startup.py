@@ -24,7 +24,7 @@ print(*set(sys.modules) - before)
 """
 STANDARD = {"__future__", "_datetime", "atexit", "datetime", "errno", "importlib"}
 DEFERRED = (
-    "velocity.py.api.transaction",
+    "velocity.py.api.transactions.transaction",
     "velocity.py.backup",
     "velocity.py.config.access",
     "velocity.py.config.cluster",

@@ -18,7 +18,7 @@ def test_no_other_module_uses_private_members():
         rf"_SyncObj__|\.({private})\b|\n *(from|import) pysyncobj|\bsyncobj\.[A-Z_]"
     )
     root = ADAPTER.parents[2]
-    users = [*root.glob("cluster/**/*.py"), *root.glob("simulation/*.py")]
+    users = [*root.glob("cluster/**/*.py"), *root.glob("tools/simulation/*.py")]
     assert [path for path in users if forbidden.search(path.read_text())] == [ADAPTER]
 
 

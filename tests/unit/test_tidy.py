@@ -12,7 +12,7 @@ PACKAGE = ROOT / "velocity"
 CORE = PACKAGE / "_core"
 COLUMNS_MAX = 100
 FUNCTION_LINES_MAX = 70
-PRINTING = ("py/cli/", "py/demo/")  # packages that may print
+PRINTING = ("py/tools/cli/", "py/tools/demo/")  # packages that may print
 
 GENERATED = {path.with_suffix(".c").name for path in CORE.rglob("*.pyx")}
 PYTHON = sorted(PACKAGE.rglob("*.py"))
@@ -135,7 +135,7 @@ def test_the_library_logs_through_its_own_loggers():
     """Otherwise the NullHandler may be missing, and Python prints the message."""
 
     def complaints(path):
-        if path == CORE / "loggers.py" or path.is_relative_to(PACKAGE / "py/cli"):
+        if path == CORE / "loggers.py" or path.is_relative_to(PACKAGE / "py/tools/cli"):
             return []
         return re.findall(r'getLogger\((?:__name__|"velocity[."])', path.read_text("utf-8"))
 

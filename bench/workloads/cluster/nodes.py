@@ -15,7 +15,7 @@ from bench.harness.machine import process_cpu_ns, program_version
 from bench.harness.network import free_ports
 from bench.workloads.cluster.cluster_load import TIMEOUT_S as CALL_TIMEOUT_S
 from bench.workloads.cluster.cluster_load import tls_of
-from velocity.py.cli.admin.certificates import make_certificates
+from velocity.py.tools.cli.admin.certificates import make_certificates
 
 RATE, P50, P99, CALLS = range(4)  # positions in a load generator's reply
 TIMEOUT_S = 120

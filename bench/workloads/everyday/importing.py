@@ -22,9 +22,9 @@ from bench.harness.command import add_rounds, parser_for, progress, temporary_di
 from bench.harness.data import document, name_of
 from bench.harness.tables import table
 from bench.harness.timing import WrongAnswerError
-from velocity.py.cli import main as command
-from velocity.py.formats.options import ReadOptions
-from velocity.py.formats.readers import read
+from velocity.py.tools.cli import main as command
+from velocity.py.tools.formats.options import ReadOptions
+from velocity.py.tools.formats.readers import read
 
 
 def write_file(path: Path, count: int) -> None:

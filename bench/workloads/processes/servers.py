@@ -22,7 +22,7 @@ from bench.harness.network import free_ports
 from bench.harness.packing import pack, unpack
 from bench.harness.tables import VELOCITY
 from bench.harness.timing import WrongAnswerError
-from velocity.py.cli.admin.certificates import make_certificates
+from velocity.py.tools.cli.admin.certificates import make_certificates
 
 COUNT, BATCH = 10_000, 100  # documents
 STEP = 7  # between the documents of consecutive calls

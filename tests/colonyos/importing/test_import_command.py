@@ -21,9 +21,9 @@ from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually
 from velocity import colonyos as c
 from velocity.py.backup.restore import is_unfinished
-from velocity.py.cli import main
 from velocity.py.colonyos.admin.loading import BATCH
 from velocity.py.colonyos.storage.collections import SITE_LEVELS
+from velocity.py.tools.cli import main
 
 pytestmark = pytest.mark.slow
 

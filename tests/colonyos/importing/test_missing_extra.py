@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 
 
 def test_the_message_names_the_extra(tmp_path, monkeypatch, capsys):

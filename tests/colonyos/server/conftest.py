@@ -7,7 +7,7 @@ from importlib.util import find_spec
 import pytest
 
 from support.backends import EMBEDDED
-from velocity.py.cli.colonyos.serving import PACKAGES
+from velocity.py.tools.cli.colonyos.serving import PACKAGES
 
 # They have no wheels for the newest Pythons.
 if not all(map(find_spec, PACKAGES)):

@@ -21,9 +21,9 @@ from support.colonyos.programs import Server, add_colony, node_flags, three_serv
 from support.colonyos.sites import COLONY, spec
 from support.waiting import DEADLINE, eventually, receive
 from velocity import Config, __version__, connect
-from velocity.py.cli import main
 from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.server.server_key import KEY_FILE
+from velocity.py.tools.cli import main
 
 TROUBLE = re.compile("Traceback|Warning|Error")
 

@@ -13,7 +13,7 @@ from support.store import contents
 from support.threads import run_threads
 from support.waiting import DEADLINE, run_async
 from velocity import ConfigError, DuplicateKeyError, NotFoundError, Schema, SchemaError, UniqueError
-from velocity.py.api.filtered_writes import as_written
+from velocity.py.api.writes.filtered_writes import as_written
 
 pytestmark = pytest.mark.needs("atomic")
 

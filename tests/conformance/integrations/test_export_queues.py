@@ -14,7 +14,7 @@ import pytest
 
 import velocity
 from support.waiting import DEADLINE
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 
 pytestmark = pytest.mark.needs("atomic")
 

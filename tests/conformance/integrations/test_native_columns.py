@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 import velocity
-from velocity.py.api.arrow_types import array_of
+from velocity.py.api.dataframes.arrow_types import array_of
 
 pa = pytest.importorskip("pyarrow")
 native = pytest.mark.needs("native_types")

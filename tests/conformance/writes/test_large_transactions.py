@@ -10,7 +10,7 @@ from support.python_calls import python_calls
 from support.random_queries import PATHS, RandomQueries
 from velocity import ConflictError, QueryError
 from velocity._core.filter import Filter
-from velocity.py.api import revalidation
+from velocity.py.api.transactions import revalidation
 from velocity.py.language.expressions.sort import sort_key
 
 pytestmark = pytest.mark.needs("atomic", "queries_in_transactions")

@@ -6,7 +6,8 @@ import pytest
 
 from support.threads import repeating, run_threads
 from velocity import BatchOperation, Compare, ConflictError, DuplicateKeyError, UniqueError
-from velocity.py.api import attempts, batch
+from velocity.py.api.transactions import batch
+from velocity.py.api.writes import attempts
 
 FAILED = {"state": "failed"}
 in_this_process = pytest.mark.needs("internals")

@@ -14,7 +14,7 @@ from support.models.serializability import NotSerializable, World
 from support.threads import repeating, run_threads
 from velocity import ConflictError, NotFoundError
 from velocity._core.engine import clock_shift
-from velocity.py.api import lookup, overlay, revalidation
+from velocity.py.api.transactions import lookup, overlay, revalidation
 
 pytestmark = pytest.mark.needs("atomic", "queries_in_transactions")
 in_this_process = pytest.mark.needs("internals")

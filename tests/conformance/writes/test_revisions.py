@@ -20,8 +20,8 @@ from velocity import (
     QueryError,
     SchemaError,
 )
-from velocity.py.api import filtered_writes
-from velocity.py.api.filtered_writes import as_written
+from velocity.py.api.writes import filtered_writes
+from velocity.py.api.writes.filtered_writes import as_written
 from velocity.py.language.projections import returned_part
 
 pytestmark = pytest.mark.needs("atomic")

@@ -15,7 +15,7 @@ from support.processes.owner import Owner
 from support.waiting import eventually
 from velocity import BatchOperation, UniqueError
 from velocity._core.engine import CollectionBase, Engine
-from velocity.py.api.indexes import index_definition
+from velocity.py.api.definitions.indexes import index_definition
 from velocity.py.embedded import indexes
 from velocity.py.values.clock import fixed_time
 

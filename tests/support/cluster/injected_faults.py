@@ -10,9 +10,9 @@ from velocity.py.cluster.raft.membership import Membership
 from velocity.py.cluster.raft.messages import Kind
 from velocity.py.cluster.raft.pre_vote import Election
 from velocity.py.cluster.raft.read_index import ReadIndex
-from velocity.py.simulation.disks import SimulatedStateMachine
-from velocity.py.simulation.site import ShortBacklog, SimulatedConsensus, SimulatedNode
-from velocity.py.simulation.world import SLOW_RATE, World
+from velocity.py.tools.simulation.disks import SimulatedStateMachine
+from velocity.py.tools.simulation.site import ShortBacklog, SimulatedConsensus, SimulatedNode
+from velocity.py.tools.simulation.world import SLOW_RATE, World
 
 
 class Parts:

@@ -12,7 +12,7 @@ import threading
 import time
 
 from velocity._core import engine
-from velocity.py.cli import main
+from velocity.py.tools.cli import main
 
 SLOW = 0.05  # seconds added to each sync
 

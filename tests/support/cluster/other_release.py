@@ -49,6 +49,6 @@ def speak(oldest, newest):
 
 if __name__ == "__main__":
     speak(*map(int, sys.argv[1:3]))
-    from velocity.py.cli import main
+    from velocity.py.tools.cli import main
 
     sys.exit(main(sys.argv[3:]))

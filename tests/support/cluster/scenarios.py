@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from support.cluster.injected_faults import world_with
 from velocity.py.cluster.raft.members import Members
-from velocity.py.simulation.disks import REQUEST, InvariantViolation
-from velocity.py.simulation.site import SimulatedNode
-from velocity.py.simulation.world import World
+from velocity.py.tools.simulation.disks import REQUEST, InvariantViolation
+from velocity.py.tools.simulation.site import SimulatedNode
+from velocity.py.tools.simulation.world import World
 
 
 class Stuck(Exception):

@@ -17,8 +17,8 @@ from support.processes.programs import Program
 from velocity.py.cluster.state import closed
 from velocity.py.cluster.writes.validation import Validator
 from velocity.py.language.expressions import arithmetic
-from velocity.py.simulation.contents import Contents, contents_of
-from velocity.py.simulation.replicas import SETTINGS
+from velocity.py.tools.simulation.contents import Contents, contents_of
+from velocity.py.tools.simulation.replicas import SETTINGS
 
 NAMES = "n1", "n2", "n3"
 ENVIRONMENTS = (

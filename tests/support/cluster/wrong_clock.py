@@ -22,7 +22,7 @@ def obey():
 
 
 if __name__ == "__main__":
-    from velocity.py.cli import main
+    from velocity.py.tools.cli import main
 
     threading.Thread(target=obey, daemon=True).start()
     sys.exit(main(sys.argv[1:]))

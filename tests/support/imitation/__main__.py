@@ -56,7 +56,7 @@ def tree_for_macos(build: Path) -> Path:
         object_for_macos(source)
         if source.parent.name == "platform"
         else objects / source.relative_to(ROOT).with_suffix(".o")
-        for source in (ROOT / CORE).glob("*/*.c")
+        for source in (ROOT / CORE).glob("*/**/*.c")
     ]
     run("ar", "qcs", OUT / "core.a", *layers)
     for source in (tree / CORE).rglob("*.pyx"):

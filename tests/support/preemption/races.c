@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "log/mapped.h"
-#include "serve/fast_path.h"
+#include "serve/protocol/fast_path.h"
 #include "value/projection.h"
 
 static void (*rival)(void);

@@ -13,7 +13,7 @@ from support.cluster.clusters import free_ports
 from support.cluster.deployment import VELOCITY, environment_for
 from support.processes.programs import Program
 from support.waiting import DEADLINE
-from velocity.py.cli.admin.certificates import make_certificates
+from velocity.py.tools.cli.admin.certificates import make_certificates
 
 HOST = "127.0.0.1"
 

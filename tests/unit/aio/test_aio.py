@@ -7,7 +7,7 @@ import pytest
 import velocity
 import velocity.aio
 from support.waiting import run_async
-from velocity.py.api.bulk import DELETE_CHUNK as CHUNK
+from velocity.py.api.writes.bulk import DELETE_CHUNK as CHUNK
 
 
 def test_a_scan_over_several_chunks_loses_nothing():

@@ -7,7 +7,7 @@ import threading
 import pytest
 
 import velocity
-import velocity.py.api.batch
+import velocity.py.api.transactions.batch
 from support.waiting import join
 from velocity import (
     BatchOperation,
@@ -141,7 +141,7 @@ def test_concurrent_batches_lose_no_increment(db):
 
 def test_concurrent_write_after_the_comparison_selects_the_other_branch(db, monkeypatch):
     """If a concurrent write invalidates the comparison, the other branch is applied."""
-    apply = velocity.py.api.batch.apply_plain
+    apply = velocity.py.api.transactions.batch.apply_plain
     rivals = [7]
 
     def apply_after_rival(*arguments):
@@ -149,7 +149,7 @@ def test_concurrent_write_after_the_comparison_selects_the_other_branch(db, monk
             db.put("users", "a", {"n": rivals.pop()})
         return apply(*arguments)
 
-    monkeypatch.setattr("velocity.py.api.batch.apply_plain", apply_after_rival)
+    monkeypatch.setattr("velocity.py.api.transactions.batch.apply_plain", apply_after_rival)
     then, otherwise = [op("put", "b", {})], [op("put", "c", {})]
     result = db.transact([Compare("users", "a", fields={"n": 1})], then, otherwise)
     assert not result.succeeded
@@ -158,13 +158,13 @@ def test_concurrent_write_after_the_comparison_selects_the_other_branch(db, monk
 
 def test_duplicate_key_error_survives_a_concurrent_delete(db, monkeypatch):
     """If the duplicate is deleted before the batch can locate it, the original error is raised."""
-    perform = velocity.py.api.batch.perform
+    perform = velocity.py.api.transactions.batch.perform
 
     def perform_after_rival(*arguments):
         db.delete("users", "a")
         return perform(*arguments)
 
-    monkeypatch.setattr("velocity.py.api.batch.perform", perform_after_rival)
+    monkeypatch.setattr("velocity.py.api.transactions.batch.perform", perform_after_rival)
     with pytest.raises(DuplicateKeyError, match="'a'"):
         db.batch([op("put", "b", {}), op("insert", "a", {})])
     assert list(db["users"]) == []

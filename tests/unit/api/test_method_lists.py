@@ -18,9 +18,9 @@ AFFIXES = {"_many", "_where", "_cursor", "queue_", "find_one", "find_one_and_"}
 
 EXEMPT = {
     "cluster/state/closed.py": "a versioned format",
-    "simulation/workload.py": "the arguments of each method; a test requires all methods",
-    "api/batch.py": "the kinds of a BatchOperation",
-    "cli/common/groups.py": "commands",
+    "tools/simulation/workload.py": "the arguments of each method; a test requires all methods",
+    "api/transactions/batch.py": "the kinds of a BatchOperation",
+    "tools/cli/common/groups.py": "commands",
     "mongodb/client/connection.py": "MongoDB's commands and privileges",
     "mongodb/maintenance/replay.py": "MongoDB's change events",
     "mongodb/streams/selection.py": "MongoDB's change events",

@@ -9,12 +9,12 @@ import pytest
 
 import velocity
 from support.queues import HOUR, abandon
-from velocity.py.cli import main
-from velocity.py.demo.jobs import TraceError, synthetic_jobs, trace_jobs
-from velocity.py.demo.latency import Latencies
-from velocity.py.demo.proof import prove
-from velocity.py.demo.report import WorkerResult
-from velocity.py.demo.worker import Executor, _permits
+from velocity.py.tools.cli import main
+from velocity.py.tools.demo.jobs import TraceError, synthetic_jobs, trace_jobs
+from velocity.py.tools.demo.latency import Latencies
+from velocity.py.tools.demo.proof import prove
+from velocity.py.tools.demo.report import WorkerResult
+from velocity.py.tools.demo.worker import Executor, _permits
 
 TRACE = """\
 ; Version: 2.2

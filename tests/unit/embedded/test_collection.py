@@ -9,8 +9,8 @@ import pytest
 import velocity
 from support.waiting import join
 from velocity import ConsistencyError, NotFoundError, QueryError
-from velocity.py.api import filtered_writes
-from velocity.py.api.bulk import DELETE_CHUNK as CHUNK
+from velocity.py.api.writes import filtered_writes
+from velocity.py.api.writes.bulk import DELETE_CHUNK as CHUNK
 from velocity.py.embedded.collection import EmbeddedCollection
 
 

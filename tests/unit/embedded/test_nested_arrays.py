@@ -9,7 +9,7 @@ import pytest
 
 import velocity
 from velocity._core.engine import nested_column
-from velocity.py.api.columns import array_of
+from velocity.py.api.dataframes.columns import array_of
 
 pyarrow = pytest.importorskip("pyarrow")
 

@@ -24,8 +24,8 @@ from velocity import QueryTimeoutError, Schema, SchemaError
 from velocity._core.limits import Limits
 from velocity.backend import Change, ConnectOptions
 from velocity.py.embedded.metadata import pack_definition
-from velocity.py.storage import abandoned, leases
-from velocity.py.storage.pending import PENDING, metadata_of
+from velocity.py.external import abandoned, leases
+from velocity.py.external.pending import PENDING, metadata_of
 
 COUNT, DONE = 300, 32 + 64  # documents, and those that an owner has passed when it stops
 FREE, PAID = (Schema().add_field("plan", "string", default=each) for each in ("free", "paid"))
@@ -36,7 +36,7 @@ OWNER = f"""
 import os, signal, sys, velocity
 sys.path.append({str(Path(__file__).parents[3])!r})
 from examples.sqlite_backend.velocity_sqlite import SQLiteBackend
-from velocity.py.storage import leases
+from velocity.py.external import leases
 leases.RENEWAL, leases.Lease.confirm = {DEADLINE}, leases.Lease.renew
 signal.signal(signal.SIGINT, signal.default_int_handler)
 url, call, phase = sys.argv[1:]

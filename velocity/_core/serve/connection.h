@@ -7,10 +7,10 @@
 
 #include "platform/poller.h"
 #include "serve/deferred.h"
-#include "serve/output.h"
-#include "serve/queue_handler.h"
+#include "serve/handlers/queue_handler.h"
+#include "serve/handlers/transaction.h"
 #include "serve/server.h"
-#include "serve/transaction.h"
+#include "serve/transport/output.h"
 
 #include <sys/types.h>
 

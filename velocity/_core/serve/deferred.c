@@ -1,7 +1,7 @@
 /* deferred.c: see deferred.h. */
 #include "serve/deferred.h"
 
-#include "serve/handler.h"
+#include "serve/handlers/handler.h"
 
 /* Returns false for a malformed request, and for one that takes too long to examine here. A large
  * batch is therefore not ordered with reads. */

@@ -7,7 +7,7 @@
 #ifndef VEL_DEFERRED_H
 #define VEL_DEFERRED_H
 
-#include "serve/frame.h"
+#include "serve/protocol/frame.h"
 
 #define DEFERRED_BITS 4096u
 

@@ -5,8 +5,8 @@
 #ifndef VEL_JOB_H
 #define VEL_JOB_H
 
-#include "serve/query_handler.h"
-#include "serve/tls.h"
+#include "serve/handlers/query_handler.h"
+#include "serve/transport/tls.h"
 
 #define ORIGIN_SIZE 64u
 

@@ -4,7 +4,7 @@
 #include "base/thread.h"
 #include "index/index.h"
 #include "serve/connection.h"
-#include "serve/mailbox.h"
+#include "serve/transport/mailbox.h"
 #include "write/apply.h"
 
 #include <sys/socket.h>

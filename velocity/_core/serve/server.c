@@ -3,7 +3,7 @@
 
 #include "base/thread.h"
 #include "serve/connection.h"
-#include "serve/spin.h"
+#include "serve/transport/spin.h"
 
 #include <fcntl.h>
 #include <unistd.h>

@@ -29,9 +29,9 @@
 #ifndef VEL_SERVER_H
 #define VEL_SERVER_H
 
-#include "serve/frame.h"
-#include "serve/handler.h"
+#include "serve/handlers/handler.h"
 #include "serve/job.h"
+#include "serve/protocol/frame.h"
 #include "write/request_mark.h"
 
 #define SERVER_SOCKETS_MAX 16u

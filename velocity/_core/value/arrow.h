@@ -47,8 +47,8 @@ typedef struct {
 
 /* Create a plan for a table's schema. The caller frees it with arrow_plan_free.
  *
- * py/formats/arrow/values.py defines the conversion. The core declines each column that it could
- * not convert alike: it then sets their flags in options->declined and returns VEL_NOT_FOUND.
+ * py/tools/formats/arrow/values.py defines the conversion. The core declines each column that it
+ * could not convert alike: it then sets their flags in options->declined and returns VEL_NOT_FOUND.
  * Otherwise returns VEL_OK, VEL_E_NOMEM, or VEL_E_INVALID with the reason in *error. */
 vel_status arrow_plan_new(const struct ArrowSchema *schema, const arrow_options *options,
                           vel_names *names, arrow_plan **out, vel_error *error);

@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 
 from velocity._core.errors import QueryError
 from velocity._core.reprs import ITERATE_ASYNC, lazy_repr
-from velocity.py.api.cursor import Cursor, checked_size
+from velocity.py.api.reads.cursor import Cursor, checked_size
 from velocity.py.runtime.runner import Runner
 
 T = TypeVar("T")

@@ -46,13 +46,13 @@ from velocity.py.api.collection import Collection, Level
 from velocity.py.api.connect import connect as sync_connect
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.from_url import from_url as sync_from_url
-from velocity.py.api.memoize import memoize as _memoize
+from velocity.py.api.memoized.decorator import memoize as _memoize
 from velocity.py.api.methods import Timeout
 from velocity.py.api.open import open as sync_open
 from velocity.py.api.queue.defaults import Body
 from velocity.py.api.queue.queue import Queue
-from velocity.py.api.retries import Retries
-from velocity.py.api.transaction import Transaction
+from velocity.py.api.transactions.retries import Retries
+from velocity.py.api.transactions.transaction import Transaction
 from velocity.py.api.typed.collection import TypedCollection
 from velocity.py.api.typed.documents import given
 from velocity.py.backup.verify import verify as sync_verify

@@ -14,9 +14,9 @@ from velocity._core.engine import WouldBlock
 from velocity._core.errors import DuplicateKeyError
 from velocity._core.usage import forwarder
 from velocity.py.api.backend import Backend, Op
-from velocity.py.api.filtered_writes import as_written
+from velocity.py.api.checks.usage import check_arguments
 from velocity.py.api.methods import METHODS
-from velocity.py.api.usage import check_arguments
+from velocity.py.api.writes.filtered_writes import as_written
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.language.arguments import has_operators
 from velocity.py.runtime.runner import Runner

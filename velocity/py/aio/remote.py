@@ -16,7 +16,7 @@ from velocity._core.errors import NotFoundError
 from velocity.py.aio.arguments import are_small
 from velocity.py.aio.loop_pool import LoopPool, LoopPools
 from velocity.py.api.methods import METHODS, Method
-from velocity.py.api.revisions import expects_revision
+from velocity.py.api.writes.revisions import expects_revision
 from velocity.py.client.connection import RequestFailed
 from velocity.py.client.fast_path import result_of
 from velocity.py.client.loop_connection import LoopConnection

@@ -1,4 +1,4 @@
-"""Makes the checks of api/sampling.py without blocking the event loop."""
+"""Makes the checks of api/checks/sampling.py without blocking the event loop."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ from typing import Any
 
 from velocity._core.limits import within
 from velocity._core.usage import advisory, caller_level, forwarder
+from velocity.py.api.checks.sampling import SAMPLE_TIMEOUT, Check, Sampler, sampler_of
+from velocity.py.api.checks.usage import argument_checks, query_of
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
-from velocity.py.api.sampling import SAMPLE_TIMEOUT, Check, Sampler, sampler_of
-from velocity.py.api.usage import argument_checks, query_of
 from velocity.py.runtime.runner import Runner
 
 

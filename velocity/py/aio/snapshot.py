@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, overload
 from velocity._core.errors import DatabaseClosedError
 from velocity.py.aio.typed import AsyncTypedCollection
 from velocity.py.api.collection import Collection
-from velocity.py.api.snapshot import Snapshot
+from velocity.py.api.reads.snapshot import Snapshot
 from velocity.py.runtime.runner import Runner
 
 if TYPE_CHECKING:

@@ -33,13 +33,13 @@ from velocity.py.aio.wrappers import (
     never_inline,
     scans,
 )
+from velocity.py.api.checks.sampling import Check, Sampler
+from velocity.py.api.checks.usage import CHECKS, check_arguments
 from velocity.py.api.collection import REQUIRED, Filter, Level
 from velocity.py.api.methods import METHODS, Timeout
-from velocity.py.api.sampling import Check, Sampler
 from velocity.py.api.typed.collection import TypedCollection
 from velocity.py.api.typed.documents import Id, TypedDocuments, TypedTransaction, given
 from velocity.py.api.typed.results import TypedChangeEvent
-from velocity.py.api.usage import CHECKS, check_arguments
 from velocity.py.runtime.threads import no_op
 
 if TYPE_CHECKING:

@@ -19,7 +19,7 @@ from typing import Any
 from velocity._core.engine import detect_fork
 from velocity._core.errors import VelocityError
 from velocity._core.reprs import ITERATE_ASYNC, lazy_repr
-from velocity.py.api.watch import Watch
+from velocity.py.api.reads.watch import Watch
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.runtime.forks import reset_on_fork
 from velocity.py.runtime.runner import Runner

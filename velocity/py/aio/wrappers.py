@@ -26,13 +26,13 @@ from velocity.py.aio.cursor import AsyncCursor
 from velocity.py.aio.sampling import pending_review
 from velocity.py.aio.watch import AsyncWatch, WatchOpening
 from velocity.py.api.call_forms import is_plain
+from velocity.py.api.checks.usage import CHECKS, QUERIES, check_arguments, check_query, query_of
 from velocity.py.api.collection import Collection
-from velocity.py.api.cursor import Cursor
 from velocity.py.api.methods import METHODS, method_names
+from velocity.py.api.reads.cursor import Cursor
+from velocity.py.api.reads.watch import Watch
 from velocity.py.api.signatures import ByName, method_signature
 from velocity.py.api.typed.collection import TypedCollection
-from velocity.py.api.usage import CHECKS, QUERIES, check_arguments, check_query, query_of
-from velocity.py.api.watch import Watch
 from velocity.py.embedded.backend import EmbeddedBackend
 from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import IndexInfo

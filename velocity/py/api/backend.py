@@ -24,8 +24,8 @@ from velocity.py.runtime.deferred import import_module
 if TYPE_CHECKING:
     from velocity.py.api.cluster import Cluster
     from velocity.py.api.collection import Collection
-    from velocity.py.api.locking_transaction import ReadLock
-    from velocity.py.api.watch import Watch
+    from velocity.py.api.reads.watch import Watch
+    from velocity.py.api.transactions.locking_transaction import ReadLock
     from velocity.py.backup.create import BackupReport
     from velocity.py.records.change_event import ChangeEvent
     from velocity.py.records.index_info import IndexDefinition, IndexInfo

@@ -14,9 +14,9 @@ from velocity._core.engine import check_write
 from velocity._core.errors import DuplicateKeyError, NotFoundError
 from velocity._core.limits import within
 from velocity._core.usage import forwarder
-from velocity.py.api.filtered_writes import CompiledUpdate
+from velocity.py.api.checks.usage import check_arguments, check_query, query_of
 from velocity.py.api.methods import Access, method_names
-from velocity.py.api.usage import check_arguments, check_query, query_of
+from velocity.py.api.writes.filtered_writes import CompiledUpdate
 from velocity.py.language.id_field import ID
 from velocity.py.language.upsert import new_document
 

@@ -40,9 +40,19 @@ from velocity._core.limits import checked
 from velocity._core.reprs import lazy_repr
 from velocity._core.suggestions import similar
 from velocity._core.usage import forwarder
-from velocity.py.api import batched_writes, filtered_writes
 from velocity.py.api.backend import Op, OpKind, load
-from velocity.py.api.bulk import (
+from velocity.py.api.call_forms import (
+    accepts_batch_size,
+    accepts_mapping,
+    accepts_upsert,
+    upsert_by_id,
+)
+from velocity.py.api.definitions.indexes import IndexFields, index_definition
+from velocity.py.api.interface import QueryExecutor, SearchFields
+from velocity.py.api.methods import Timeout, intercepted
+from velocity.py.api.reads.cursor import BATCH_SIZE, Batches, Cursor, LocalBatches
+from velocity.py.api.writes import batched_writes, filtered_writes
+from velocity.py.api.writes.bulk import (
     apply_to,
     delete_all,
     id_and_fields,
@@ -51,16 +61,6 @@ from velocity.py.api.bulk import (
     with_new_ids,
     write_all,
 )
-from velocity.py.api.call_forms import (
-    accepts_batch_size,
-    accepts_mapping,
-    accepts_upsert,
-    upsert_by_id,
-)
-from velocity.py.api.cursor import BATCH_SIZE, Batches, Cursor, LocalBatches
-from velocity.py.api.indexes import IndexFields, index_definition
-from velocity.py.api.interface import QueryExecutor, SearchFields
-from velocity.py.api.methods import Timeout, intercepted
 from velocity.py.language.arguments import (
     SortOrder,
     checked_count,
@@ -79,10 +79,10 @@ from velocity.py.values.ids import new_id
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-    from velocity.py.api import aggregation, distinct
-    from velocity.py.api.columns import ColumnSource
+    from velocity.py.api.dataframes.columns import ColumnSource
     from velocity.py.api.queue.store import JobStore
-    from velocity.py.api.watch import Watch
+    from velocity.py.api.reads import aggregation, distinct
+    from velocity.py.api.reads.watch import Watch
     from velocity.py.records.change_event import ChangeEvent
     from velocity.py.records.importing import ImportOptions, ImportReport, Paths
     from velocity.py.records.index_info import IndexInfo
@@ -90,8 +90,8 @@ if TYPE_CHECKING:
     from velocity.py.records.search_hit import SearchHit
     from velocity.py.schema.definition import Schema
 else:
-    aggregation = Deferred(globals(), "velocity.py.api.aggregation")
-    distinct = Deferred(globals(), "velocity.py.api.distinct")
+    aggregation = Deferred(globals(), "velocity.py.api.reads.aggregation")
+    distinct = Deferred(globals(), "velocity.py.api.reads.distinct")
 
 T = TypeVar("T")
 
@@ -101,7 +101,9 @@ Objects = Sequence[Mapping[str, Any]]
 
 REQUIRED: Any = object()  # pop has no default
 
-set_frame_builder(lambda documents: load("velocity.py.api.frames:of_documents")(documents))
+set_frame_builder(
+    lambda documents: load("velocity.py.api.dataframes.frames:of_documents")(documents)
+)
 
 
 class Collection(QueryExecutor, MutableMapping[str, Any]):
@@ -221,7 +223,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
             ConfigError: The collection is a queue, or the backend does not support native types.
             ConsistencyError: It is an eventual collection of a cluster.
         """
-        from velocity.py.api.migration import migrate_types
+        from velocity.py.api.definitions.migration import migrate_types
 
         return migrate_types(self, types)
 
@@ -597,7 +599,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
                 raise SchemaError(f"id must be a string, got {id!r:.80} ({type(id).__name__})")
             return self._swap_request(id, consistency, expected_revision)
         request = CASRequest(id, expected, value, expected_version, replace, ttl, expected_revision)
-        from velocity.py.api.swap import checked_swap, swap_result
+        from velocity.py.api.writes.swap import checked_swap, swap_result
 
         swap = checked_swap(self, request)
         with self._attempts("compare_and_swap") as attempts:
@@ -1266,7 +1268,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         Raises:
             QueryError: The path is invalid.
         """
-        from velocity.py.api import columns
+        from velocity.py.api.dataframes import columns
 
         return columns.column(path, *self._columnar("column", filter, [path]))
 
@@ -1288,7 +1290,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         Raises:
             QueryError: The values of a column have no common Arrow type.
         """
-        from velocity.py.api import columns
+        from velocity.py.api.dataframes import columns
 
         return columns.to_arrow(fields, *self._columnar("to_arrow", filter, fields))
 
@@ -1307,7 +1309,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
                 documents.
             timeout: The time limit of this call, in seconds. None means no limit.
         """
-        from velocity.py.api import frames
+        from velocity.py.api.dataframes import frames
 
         return frames.to_pandas(fields, *self._columnar("to_pandas", filter, fields))
 
@@ -1342,7 +1344,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         Raises:
             SchemaError: A row cannot be stored. Earlier rows may have been stored.
         """
-        from velocity.py.api import columns
+        from velocity.py.api.dataframes import columns
 
         return self._put_rows(
             lambda target: columns.put_arrow(target, data, id_field, auto_id, timezone)
@@ -1364,7 +1366,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
             SchemaError: An option or the input is invalid or ambiguous.
             FileNotFoundError: A path does not exist.
         """
-        run = load("velocity.py.transfer.collection_import:import_file")
+        run = load("velocity.py.tools.transfer.collection_import:import_file")
         report: ImportReport = run(self, path, options)
         return report
 
@@ -1399,7 +1401,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
             SchemaError: An argument is invalid, the file cannot be created, or the documents
                 exceed a limit of the format.
         """
-        export = load("velocity.py.transfer.exporting:export_file")
+        export = load("velocity.py.tools.transfer.exporting:export_file")
         return int(export(self, path, format, filter, id_field, schemas))
 
     def __arrow_c_stream__(self, requested_schema: Any = None) -> Any:
@@ -1449,7 +1451,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         return filtered_writes.as_written(op, version)
 
     def _swap_request(self, request: Any, consistency: Any, revision: Any = None) -> CASResult:
-        from velocity.py.api.revisions import check_request_alone, revision_option
+        from velocity.py.api.writes.revisions import check_request_alone, revision_option
         from velocity.py.records.results import CASRequest
 
         if not isinstance(request, CASRequest):
@@ -1591,7 +1593,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
 
     def _columnar(self, call: str, filter: Filter, fields: Any) -> tuple[ColumnSource, Filter]:
         """An engine's collection that has the matching documents, and the filter left to apply."""
-        from velocity.py.api import columns
+        from velocity.py.api.dataframes import columns
 
         names, native = columns.names_needed(fields), self._native_types
         if filter is None:
@@ -1606,7 +1608,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
 
     def _put_rows(self, load: Callable[[ColumnsBase], int]) -> int:
         """Store the rows that `load` puts into an engine's collection."""
-        from velocity.py.api import columns
+        from velocity.py.api.dataframes import columns
 
         staged = columns.in_memory(self.name, (), self._native_types)
         count = load(staged)

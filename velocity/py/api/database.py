@@ -31,14 +31,14 @@ from velocity._core.limits import within
 from velocity._core.suggestions import similar
 from velocity._core.usage import advisory, forwarder
 from velocity.py.api.backend import Backend, Capabilities, backend_for_config
+from velocity.py.api.checks.usage import checks_arguments
 from velocity.py.api.collection import Collection
 from velocity.py.api.handles import CollectionEntries, ProxyCollection, Tracer
-from velocity.py.api.memoize import memoize
+from velocity.py.api.memoized.decorator import memoize
 from velocity.py.api.methods import METHODS, Call, Method, Timeout, intercepted
-from velocity.py.api.outcomes import finishing
+from velocity.py.api.reads.snapshot import Snapshot
 from velocity.py.api.signatures import Described, GetByName, NamedMethod, PopByName
-from velocity.py.api.snapshot import Snapshot
-from velocity.py.api.usage import checks_arguments
+from velocity.py.api.writes.outcomes import finishing
 from velocity.py.config.settings import Config, consistency_setting, flag_setting, seconds_setting
 from velocity.py.config.values import QUEUE_ATTEMPTS, QUEUE_KEEP, QUEUE_LEASE
 from velocity.py.records.enums import Consistency
@@ -47,13 +47,13 @@ from velocity.py.runtime.deferred import Deferred
 if TYPE_CHECKING:
     import dataclasses
 
-    from velocity.py.api import transaction
     from velocity.py.api.cluster import Cluster
     from velocity.py.api.queue.defaults import Body
     from velocity.py.api.queue.lock import Lock
     from velocity.py.api.queue.queue import Queue
     from velocity.py.api.registry import ConnectOptions
-    from velocity.py.api.transaction import Transaction
+    from velocity.py.api.transactions import transaction
+    from velocity.py.api.transactions.transaction import Transaction
     from velocity.py.api.typed.collection import TypedCollection
     from velocity.py.backup.create import BackupReport
     from velocity.py.monitoring.metrics import Metrics
@@ -66,7 +66,7 @@ if TYPE_CHECKING:
 else:
     aliases = Deferred(globals(), "velocity.py.runtime.aliases")
     dataclasses = Deferred(globals(), "dataclasses")
-    transaction = Deferred(globals(), "velocity.py.api.transaction")
+    transaction = Deferred(globals(), "velocity.py.api.transactions.transaction")
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -507,7 +507,7 @@ class VelocityDB:
             DuplicateKeyError: The id of an insert already exists.
             NotFoundError: A collection, or a document to update or replace, does not exist.
         """
-        from velocity.py.api.batch import apply_batch
+        from velocity.py.api.transactions.batch import apply_batch
 
         return apply_batch(self, operations)
 
@@ -573,7 +573,7 @@ class VelocityDB:
             ConflictError: The last attempt conflicted, or the lease of a job that it completes was
                 lost. Nothing was written.
         """
-        from velocity.py.api.retries import Retries, check_finished
+        from velocity.py.api.transactions.retries import Retries, check_finished
 
         retries = Retries(max_attempts, timeout)
         while True:
@@ -619,7 +619,7 @@ class VelocityDB:
         Raises:
             QueryError: A condition or an operation is invalid.
         """
-        from velocity.py.api.batch import transact
+        from velocity.py.api.transactions.batch import transact
 
         self._check_open()
         return transact(self, compare, then, otherwise)

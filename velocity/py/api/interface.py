@@ -15,17 +15,17 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 from velocity._core.document import Document
 from velocity._core.foreign import plain
 from velocity._core.usage import PymongoRemedies
-from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import Backend, BackendSnapshot, Op, unsupported
 from velocity.py.api.methods import Call, Method
+from velocity.py.api.writes.attempts import Attempts
 from velocity.py.language.arguments import Sort, checked_filter
 from velocity.py.language.projections import Project, part_of, projection_of
 from velocity.py.language.workspace import UNBOUNDED
 
 if TYPE_CHECKING:
-    from velocity.py.api.aggregation import PipelineInput, PushedDown
+    from velocity.py.api.checks.sampling import Sampler
     from velocity.py.api.collection import Collection
-    from velocity.py.api.sampling import Sampler
+    from velocity.py.api.reads.aggregation import PipelineInput, PushedDown
     from velocity.py.language.aggregate.registry import Stage
     from velocity.py.records.search_hit import SearchHit
 
@@ -103,7 +103,7 @@ class Handle(PymongoRemedies, ABC):
 
     def _revalidate(self, ops: Sequence[Op]) -> list[int]:
         """Commit a transaction that has searched this collection, after its first conflict."""
-        from velocity.py.api.revalidation import revalidate
+        from velocity.py.api.transactions.revalidation import revalidate
 
         return revalidate(ops)
 

@@ -16,7 +16,7 @@ from typing import Any, Literal, NamedTuple, ParamSpec, TypeVar
 from velocity._core.engine import check_write
 from velocity._core.limits import Limits
 from velocity._core.usage import forwarder
-from velocity.py.api.usage import check_query, checks_arguments, query_of, register_query
+from velocity.py.api.checks.usage import check_query, checks_arguments, query_of, register_query
 from velocity.py.records.frozen import frozen_dataclass
 
 P = ParamSpec("P")

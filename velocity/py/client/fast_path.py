@@ -23,7 +23,7 @@ from velocity._core.engine import (
 from velocity._core.errors import NotFoundError, SchemaError, collection_dropped_error
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import METHODS
-from velocity.py.api.revisions import EXPECTED_REVISION
+from velocity.py.api.writes.revisions import EXPECTED_REVISION
 from velocity.py.client.connection import BROKEN, Connection, RequestFailed
 from velocity.py.client.recovery import Recovery
 from velocity.py.client.retry import Failure

@@ -14,7 +14,7 @@ from velocity._core.errors import ConfigError, revisions_unsupported
 from velocity.py.api.backend import no_queue_rules
 from velocity.py.api.methods import Method
 from velocity.py.api.queue.events import needs_current_rules
-from velocity.py.api.revisions import expects_revision
+from velocity.py.api.writes.revisions import expects_revision
 from velocity.py.rpc.snapshot_backend import token_of
 from velocity.py.rpc.snapshots import lost_snapshot
 from velocity.py.wire import features

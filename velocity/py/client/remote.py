@@ -22,12 +22,12 @@ from velocity._core.foreign import Default
 from velocity._core.limits import remaining, timeout_error
 from velocity._core.usage import advisory, warn_of_local_default
 from velocity.py.api.backend import Admin, Backend, Capabilities, Op
-from velocity.py.api.batched_writes import has_progress
 from velocity.py.api.cluster import Cluster
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import METHODS, Method, operation_of
+from velocity.py.api.reads.watch import Watch
 from velocity.py.api.registry import ConnectOptions
-from velocity.py.api.watch import Watch
+from velocity.py.api.writes.batched_writes import has_progress
 from velocity.py.backup.create import BackupReport, Summary, make_backup
 from velocity.py.client.conversation import RemoteConversation
 from velocity.py.client.fast_path import FastPathCalls, result_of

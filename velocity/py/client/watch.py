@@ -20,7 +20,7 @@ from velocity._core.engine import HistoryPin
 from velocity._core.errors import VelocityError, database_closed
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import METHODS
-from velocity.py.api.watch import Watch
+from velocity.py.api.reads.watch import Watch
 from velocity.py.client.pool import DedicatedConnection
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.change_summary import ChangeSummary
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 class RemoteReader:
     """The interface of the core's ChangeReader, over a dedicated connection.
 
-    An interrupt loses no event (api/watch.py): the fields of a reply are stored with no call
+    An interrupt loses no event (api/reads/watch.py): the fields of a reply are stored with no call
     in between, and events are taken from a list iterator.
     """
 

@@ -27,7 +27,7 @@ from velocity.py.api.backend import Backend, BackendSnapshot, Capabilities, Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import Call
-from velocity.py.api.watch import Watch
+from velocity.py.api.reads.watch import Watch
 from velocity.py.cluster.backup import remove_temporary
 from velocity.py.cluster.bootstrap import bootstrap
 from velocity.py.cluster.local_names import LocalNames

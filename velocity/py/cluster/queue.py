@@ -12,8 +12,7 @@ from velocity._core.document import Document
 from velocity._core.engine import JobWaiter, Renewer, check_write, queue_call_jobs
 from velocity._core.errors import NotFoundError, QueryError
 from velocity._core.waiting import steady_clock
-from velocity.py.api.dry_run import validate_ops
-from velocity.py.api.indexes import index_definition
+from velocity.py.api.definitions.indexes import index_definition
 from velocity.py.api.methods import METHODS
 from velocity.py.api.queue import events
 from velocity.py.api.queue.documents import DUE_INDEX, KEY_INDEX, ORDER, SETTINGS, SLOT_INDEX
@@ -22,6 +21,7 @@ from velocity.py.api.queue.records import NOTHING_TAKEN, Claimed, ClaimRequest, 
 from velocity.py.api.queue.ruled import RuledJobStore
 from velocity.py.api.queue.settings import lacks_slot_index, store_settings, stored_settings
 from velocity.py.api.queue.store import NO_KEYWORDS, VERBS, JobStore
+from velocity.py.api.writes.dry_run import validate_ops
 from velocity.py.cluster.node import sizes
 from velocity.py.cluster.node.admission import (
     admit,

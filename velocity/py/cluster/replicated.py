@@ -18,11 +18,11 @@ from velocity._core.limits import remaining
 from velocity._core.usage import forwarder
 from velocity._core.waiting import PendingRequest, TaskWait, steady_clock
 from velocity.py.api.backend import Admin, Capabilities, Op
-from velocity.py.api.bulk import delete_all
 from velocity.py.api.collection import Collection, Level
 from velocity.py.api.methods import METHODS, WIRE_METHODS, Access, Method
 from velocity.py.api.queue.served import serve_call
-from velocity.py.api.watch import Watch
+from velocity.py.api.reads.watch import Watch
+from velocity.py.api.writes.bulk import delete_all
 from velocity.py.cluster.conversation import NodeConversation
 from velocity.py.cluster.node import sizes
 from velocity.py.cluster.node.admission import admit_at_once, headroom

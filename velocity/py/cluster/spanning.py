@@ -12,7 +12,7 @@ from itertools import groupby
 from velocity._core.errors import ConsistencyError
 from velocity.py.api.backend import CONDITIONS, Op
 from velocity.py.api.collection import Collection
-from velocity.py.api.transaction import Transaction
+from velocity.py.api.transactions.transaction import Transaction
 from velocity.py.rpc.backend import RpcCollection
 
 

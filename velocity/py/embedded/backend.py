@@ -39,8 +39,8 @@ from velocity.py.runtime.deferred import Deferred
 from velocity.py.runtime.shutdown import end_daemons_quietly
 
 if TYPE_CHECKING:
-    from velocity.py.api import dry_run
-    from velocity.py.api.watch import MakeEvent, Watch
+    from velocity.py.api.reads.watch import MakeEvent, Watch
+    from velocity.py.api.writes import dry_run
     from velocity.py.backup.create import BackupReport, Summary
     from velocity.py.embedded import follower, snapshot
     from velocity.py.embedded.write_feed import WriteFeed
@@ -48,7 +48,7 @@ if TYPE_CHECKING:
     from velocity.py.records.index_info import IndexDefinition, IndexInfo
     from velocity.py.schema.definition import Schema
 else:
-    dry_run = Deferred(globals(), "velocity.py.api.dry_run")
+    dry_run = Deferred(globals(), "velocity.py.api.writes.dry_run")
     follower = Deferred(globals(), "velocity.py.embedded.follower")
     snapshot = Deferred(globals(), "velocity.py.embedded.snapshot")
 
@@ -323,7 +323,7 @@ class EmbeddedBackend(Backend):
         filter: Mapping[str, Any] | None,
         since: int | ChangeEvent | None,
     ) -> Watch:
-        from velocity.py.api.watch import Watch
+        from velocity.py.api.reads.watch import Watch
 
         watch = Watch(direct(collection), filter, since)
         self.report_watch(watch)

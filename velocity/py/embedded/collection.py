@@ -22,9 +22,9 @@ from velocity._core.engine import (
 from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.limits import checked, held_list, remaining, unlimited
 from velocity._core.usage import check_added, forwarder
+from velocity.py.api.checks.usage import check_operands
 from velocity.py.api.collection import Collection, Filter, Level
 from velocity.py.api.interface import SearchFields
-from velocity.py.api.usage import check_operands
 from velocity.py.embedded import filtered_writes
 from velocity.py.embedded.queries import EmbeddedQueries
 from velocity.py.language.arguments import checked_count, sort_of
@@ -34,9 +34,9 @@ from velocity.py.runtime.deferred import Deferred
 from velocity.py.values.ids import new_id
 
 if TYPE_CHECKING:
-    from velocity.py.api.columns import ColumnSource
+    from velocity.py.api.dataframes.columns import ColumnSource
     from velocity.py.api.queue.store import JobStore
-    from velocity.py.api.watch import MakeEvent
+    from velocity.py.api.reads.watch import MakeEvent
     from velocity.py.embedded import snapshot, update_pipelines
     from velocity.py.embedded.backend import EmbeddedBackend
     from velocity.py.records.search_hit import SearchHit

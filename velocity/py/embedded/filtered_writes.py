@@ -30,10 +30,10 @@ from velocity._core.engine import (
 )
 from velocity._core.errors import ConflictError, MemoryLimitError, QueryError, SchemaError
 from velocity._core.limits import checked_copy, hold
-from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import Op
-from velocity.py.api.batched_writes import all_ids, next_batch
-from velocity.py.api.filtered_writes import EDIT_FAILURES, CompiledUpdate, FilteredWrite
+from velocity.py.api.writes.attempts import Attempts
+from velocity.py.api.writes.batched_writes import all_ids, next_batch
+from velocity.py.api.writes.filtered_writes import EDIT_FAILURES, CompiledUpdate, FilteredWrite
 
 if TYPE_CHECKING:
     from velocity.py.embedded.collection import EmbeddedCollection
@@ -228,7 +228,7 @@ def first_match(
                 attempts.escalate()
     if not ids:
         return None
-    from velocity.py.api.overlay import Page
+    from velocity.py.api.transactions.overlay import Page
 
     missed = matching(collection, collection._plain_filter(filter), ids)
     return min(missed, key=Page(sort, None, 0).key, default=None)

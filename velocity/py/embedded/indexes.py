@@ -28,7 +28,7 @@ from velocity._core.engine import (
 from velocity._core.errors import MemoryLimitError, NotFoundError, SchemaError
 from velocity._core.limits import unlimited
 from velocity._core.suggestions import similar
-from velocity.py.api.attempts import Attempts
+from velocity.py.api.writes.attempts import Attempts
 from velocity.py.embedded.metadata import Metadata, change_metadata, pack, read_metadata, unpack
 from velocity.py.runtime.threads import native_lock
 from velocity.py.runtime.uninterrupted import stoppable, uninterrupted

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
 from velocity._core.engine import DeclinedError, Evaluator
-from velocity.py.api.aggregation import PipelineInput
+from velocity.py.api.reads.aggregation import PipelineInput
 from velocity.py.language.aggregate.equality_join import are_operands
 from velocity.py.language.id_field import ID
 from velocity.py.language.native.stages import NativeStages

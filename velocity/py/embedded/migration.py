@@ -29,7 +29,7 @@ from velocity._core.errors import (
     VelocityError,
 )
 from velocity._core.limits import check, checked, unlimited
-from velocity.py.api.attempts import Attempts
+from velocity.py.api.writes.attempts import Attempts
 from velocity.py.embedded import evolve, indexes
 from velocity.py.embedded.copies import COPY_PREFIX
 from velocity.py.embedded.history_start import with_history_start

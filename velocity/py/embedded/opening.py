@@ -37,7 +37,7 @@ from velocity._core.errors import (
 )
 from velocity._core.interrupts import reraise_interrupt
 from velocity._core.loggers import logger
-from velocity.py.api.attempts import Attempts
+from velocity.py.api.writes.attempts import Attempts
 from velocity.py.config.settings import CACHE_SIZE, MEGABYTE, Config
 from velocity.py.config.values import shown, warn_of_unit
 from velocity.py.embedded.copies import drop_copies

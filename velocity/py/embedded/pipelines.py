@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 from velocity._core.document import Document
 from velocity._core.engine import DeclinedError, Evaluator, take_batch
 from velocity._core.errors import QueryError
-from velocity.py.api.aggregation import PipelineInput, PushedDown, as_fields
+from velocity.py.api.reads.aggregation import PipelineInput, PushedDown, as_fields
 from velocity.py.language.aggregate.group import Group, SortByCount
 from velocity.py.language.aggregate.registry import Context, Stage, run_stages
 from velocity.py.language.aggregate.stages import Count, Match

@@ -26,7 +26,7 @@ from velocity.py.monitoring.call_stats import report_slow_query
 from velocity.py.runtime.deferred import Deferred
 
 if TYPE_CHECKING:
-    from velocity.py.api.aggregation import PipelineInput, PushedDown
+    from velocity.py.api.reads.aggregation import PipelineInput, PushedDown
     from velocity.py.embedded import distinct, pipelines
     from velocity.py.embedded.collection import EmbeddedCollection
     from velocity.py.embedded.planner.index_use import UsableIndex

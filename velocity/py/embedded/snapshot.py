@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from velocity._core.engine import EngineSnapshot
 from velocity._core.errors import NotFoundError, QueryError, ReadOnlyError
-from velocity.py.api.attempts import Attempts
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Access, Target, method_names
+from velocity.py.api.writes.attempts import Attempts
 from velocity.py.embedded.collection import EmbeddedCollection
 
 if TYPE_CHECKING:

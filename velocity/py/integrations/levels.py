@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import velocity
-from velocity.py.api.replication import is_unreplicated
+from velocity.py.api.definitions.replication import is_unreplicated
 
 
 def strong_collection(db: velocity.VelocityDB, name: str) -> velocity.Collection:

@@ -9,12 +9,12 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from velocity.py.backup.create import BackupReport, Progress
+from velocity.py.external.backend import StorageAdmin
 from velocity.py.mongodb.maintenance import backup, health, statistics, unsealed
 from velocity.py.mongodb.reads.excess import ExcessLog
 from velocity.py.monitoring.alerts import log_changes
 from velocity.py.monitoring.call_counts import CallCounts
 from velocity.py.records.results import Health, Level, Stats
-from velocity.py.storage.backend import StorageAdmin
 
 if TYPE_CHECKING:
     from velocity.py.mongodb.backend import MongoBackend

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from velocity.py.api.aggregation import PipelineInput, PushedDown, as_fields
+from velocity.py.api.reads.aggregation import PipelineInput, PushedDown, as_fields
 from velocity.py.language.aggregate.registry import Stage
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb.pinning import PinningCollection, handle_of

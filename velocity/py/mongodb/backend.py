@@ -19,8 +19,13 @@ from velocity._core.errors import (
 from velocity.py.api.backend import SEARCH_CONDITIONS, Capabilities, Op, unsupported
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Call
+from velocity.py.api.reads.watch import Watch
 from velocity.py.api.registry import ConnectOptions
-from velocity.py.api.watch import Watch
+from velocity.py.external import writes
+from velocity.py.external.backend import StorageBackend
+from velocity.py.external.leases import State
+from velocity.py.external.primitives import CatalogEntry, Change, Record
+from velocity.py.external.reads import live
 from velocity.py.language.arguments import sort_of
 from velocity.py.mongodb import loading, migration
 from velocity.py.mongodb.admin import MongoAdmin
@@ -28,7 +33,6 @@ from velocity.py.mongodb.client.connection import Connection
 from velocity.py.mongodb.definitions.catalog import Catalog
 from velocity.py.mongodb.definitions.positions import giving_way
 from velocity.py.mongodb.handle import MongoCollection
-from velocity.py.mongodb.jobs.job import MongoJob
 from velocity.py.mongodb.layout import Stored
 from velocity.py.mongodb.maintenance import unsealed
 from velocity.py.mongodb.querying import QueryingCollection
@@ -37,6 +41,7 @@ from velocity.py.mongodb.reads.projections import Projection, filter_paths, path
 from velocity.py.mongodb.reads.searches import Searches
 from velocity.py.mongodb.reads.source import Source
 from velocity.py.mongodb.scans import MongoScan
+from velocity.py.mongodb.schema_changes.job import MongoJob
 from velocity.py.mongodb.snapshot import MongoSnapshot, MongoSnapshotCollection
 from velocity.py.mongodb.streams.watch import Watches
 from velocity.py.mongodb.writes import commit, holders, locking
@@ -45,11 +50,6 @@ from velocity.py.mongodb.writes.rules import RulesCache
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.enums import Consistency
 from velocity.py.schema.definition import Schema
-from velocity.py.storage import writes
-from velocity.py.storage.backend import StorageBackend
-from velocity.py.storage.leases import State
-from velocity.py.storage.primitives import CatalogEntry, Change, Record
-from velocity.py.storage.reads import live
 
 
 class MongoBackend(StorageBackend):

@@ -11,13 +11,13 @@ from velocity._core.document import Document
 from velocity._core.engine import CASResult
 from velocity._core.errors import NotFoundError, SchemaError
 from velocity._core.foreign import Fields, TimeToLive
-from velocity.py.api import filtered_writes
-from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import Op, OpKind
 from velocity.py.api.collection import Collection, Level
 from velocity.py.api.methods import Timeout, intercepted
 from velocity.py.api.queue.store import JobStore
-from velocity.py.api.swap import Swap
+from velocity.py.api.writes import filtered_writes
+from velocity.py.api.writes.attempts import Attempts
+from velocity.py.api.writes.swap import Swap
 from velocity.py.language.arguments import sort_of
 from velocity.py.language.id_field import ID
 from velocity.py.language.upsert import equalities

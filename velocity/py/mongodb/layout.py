@@ -26,7 +26,7 @@ from bson import Decimal128, Int64, Timestamp
 
 from velocity._core.errors import CorruptionError, SchemaError
 from velocity._core.filter_arguments import type_bits
-from velocity.py.storage.primitives import Record
+from velocity.py.external.primitives import Record
 from velocity.py.values.decimals import is_storable
 
 Stored = dict[str, Any]

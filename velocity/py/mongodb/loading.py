@@ -11,16 +11,16 @@ from pymongo import ReplaceOne
 
 from velocity._core.document import Document
 from velocity._core.errors import SchemaError
-from velocity.py.api.attempts import Attempts
 from velocity.py.api.collection import Collection
+from velocity.py.api.writes.attempts import Attempts
+from velocity.py.external import loading
+from velocity.py.external.pending import PENDING
+from velocity.py.external.primitives import Record
 from velocity.py.mongodb.client import transactions
 from velocity.py.mongodb.client.errors import DUPLICATE_KEY, VALIDATION_FAILED, RejectedError
 from velocity.py.mongodb.definitions.indexes import INDEXES_MAX
 from velocity.py.mongodb.layout import encode_record
 from velocity.py.mongodb.reads.source import Source
-from velocity.py.storage import loading
-from velocity.py.storage.pending import PENDING
-from velocity.py.storage.primitives import Record
 
 if TYPE_CHECKING:
     from velocity.py.mongodb.backend import MongoBackend

@@ -10,7 +10,7 @@ import time
 
 from velocity._core.document import Document
 from velocity._core.errors import ConflictError
-from velocity.py.api.filtered_writes import FilteredWrite
+from velocity.py.api.writes.filtered_writes import FilteredWrite
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb.client import transfer
 from velocity.py.mongodb.querying import QueryingCollection

@@ -15,11 +15,17 @@ from typing import TYPE_CHECKING
 from velocity._core.errors import ConflictError, VelocityError
 from velocity._core.limits import unlimited
 from velocity.py.api.collection import Collection
-from velocity.py.api.outcomes import preparing
+from velocity.py.api.writes.outcomes import preparing
 from velocity.py.embedded.evolve import stored_schema
 from velocity.py.embedded.history_start import with_history_start
 from velocity.py.embedded.metadata import pack_definition
 from velocity.py.embedded.migration import migrated_metadata
+from velocity.py.external.definitions import run_job
+from velocity.py.external.leases import Lease
+from velocity.py.external.loading import check_indexable
+from velocity.py.external.pending import PENDING, definition_of
+from velocity.py.external.reads import pages
+from velocity.py.external.schema_changes import Job
 from velocity.py.mongodb.definitions.catalog import CACHE_MAX
 from velocity.py.mongodb.definitions.definition import Definition, first_definition
 from velocity.py.mongodb.layout import SEALED
@@ -28,12 +34,6 @@ from velocity.py.mongodb.reads.source import Source
 from velocity.py.mongodb.streams.clock import current_sequence
 from velocity.py.mongodb.writes.unique import UniqueKeys
 from velocity.py.schema.migration import TypeMigration
-from velocity.py.storage.definitions import run_job
-from velocity.py.storage.jobs import Job
-from velocity.py.storage.leases import Lease
-from velocity.py.storage.loading import check_indexable
-from velocity.py.storage.pending import PENDING, definition_of
-from velocity.py.storage.reads import pages
 
 if TYPE_CHECKING:
     from velocity.py.mongodb.backend import MongoBackend

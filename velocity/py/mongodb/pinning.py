@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, cast
 
 from velocity._core.errors import NotFoundError
 from velocity.py.api.collection import Collection
+from velocity.py.external.handle import StorageCollection
 from velocity.py.mongodb.reads.source import Source
 from velocity.py.mongodb.reads.states import ReadState
-from velocity.py.storage.handle import StorageCollection
 
 if TYPE_CHECKING:
     from typing_extensions import Self

@@ -12,7 +12,9 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from velocity._core.document import Document
 from velocity._core.engine import make_documents
 from velocity.py.api.collection import Filter, Level
-from velocity.py.api.cursor import Batches
+from velocity.py.api.reads.cursor import Batches
+from velocity.py.external.primitives import Record
+from velocity.py.external.reads import is_id
 from velocity.py.language.arguments import Sort, sort_of
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb.aggregating import AggregatingCollection
@@ -29,12 +31,10 @@ from velocity.py.mongodb.reads.searches import Count, Find, Ids, Searches
 from velocity.py.mongodb.reads.source import METADATA
 from velocity.py.mongodb.reads.states import ReadState
 from velocity.py.mongodb.writes import locking
-from velocity.py.storage.primitives import Record
-from velocity.py.storage.reads import is_id
 from velocity.py.values.equality import copied
 
 if TYPE_CHECKING:
-    from velocity.py.api.columns import ColumnSource
+    from velocity.py.api.dataframes.columns import ColumnSource
 
 T = TypeVar("T")
 
@@ -166,7 +166,7 @@ class QueryingCollection(AggregatingCollection):
                 yield from documents
 
     def _columnar(self, call: str, filter: Filter, fields: Any) -> tuple[ColumnSource, Filter]:
-        from velocity.py.api import columns
+        from velocity.py.api.dataframes import columns
 
         query = Query(self._pinned()._source, self._plain_filter(filter))
         query.select(Projection.of_columns(fields))

@@ -5,9 +5,9 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
+from velocity.py.external.primitives import Record
+from velocity.py.external.reads import StorageScan
 from velocity.py.mongodb.reads.outages import Patience
-from velocity.py.storage.primitives import Record
-from velocity.py.storage.reads import StorageScan
 
 if TYPE_CHECKING:
     from velocity.py.mongodb.backend import MongoBackend

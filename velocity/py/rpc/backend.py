@@ -20,11 +20,11 @@ from velocity._core.errors import DuplicateKeyError, QueryError, database_closed
 from velocity._core.limits import release
 from velocity.py.api.backend import Backend, BackendSnapshot, DocumentScan, Op, unsupported
 from velocity.py.api.collection import Collection, Filter, Level
-from velocity.py.api.columns import ColumnSource
-from velocity.py.api.cursor import Batch, Batches, checked_size
+from velocity.py.api.dataframes.columns import ColumnSource
 from velocity.py.api.handles import CollectionHandle
 from velocity.py.api.methods import METHODS, Call, Method, Target
-from velocity.py.api.paged_scan import PagedScan
+from velocity.py.api.reads.cursor import Batch, Batches, checked_size
+from velocity.py.api.reads.paged_scan import PagedScan
 from velocity.py.language.id_field import ID
 from velocity.py.language.upsert import equalities
 from velocity.py.records.enums import Consistency

@@ -15,7 +15,7 @@ from velocity._core.engine import QueryResult, after_fork
 from velocity._core.errors import DatabaseClosedError, UnavailableError
 from velocity._core.waiting import Wait
 from velocity.py.api.collection import Collection
-from velocity.py.api.cursor import LocalBatches
+from velocity.py.api.reads.cursor import LocalBatches
 from velocity.py.runtime.threads import BackgroundThread, native_lock
 
 CURSORS_MAX = 1000

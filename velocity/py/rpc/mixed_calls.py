@@ -19,7 +19,7 @@ from velocity._core.foreign import Default, plain
 from velocity.py.api.backend import Backend
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Method, method_names
-from velocity.py.api.pipeline_operands import plain_pipeline
+from velocity.py.api.reads.pipeline_operands import plain_pipeline
 from velocity.py.records.operation import BatchOperation, as_non_native
 from velocity.py.records.results import Compare
 from velocity.py.rpc.requests import Arguments

@@ -12,7 +12,7 @@ from velocity._core.engine import QueryResult
 from velocity._core.limits import checked, remaining
 from velocity.py.api.collection import REQUIRED, Collection
 from velocity.py.api.methods import METHODS, Access, Method, method_names
-from velocity.py.api.revisions import EXPECTED_REVISION, revision_option
+from velocity.py.api.writes.revisions import EXPECTED_REVISION, revision_option
 from velocity.py.language.arguments import has_operators
 from velocity.py.records.results import CASRequest
 from velocity.py.records.staleness import stale

@@ -25,7 +25,7 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import METHODS
 from velocity.py.api.queue.served import serve_call
-from velocity.py.api.transaction import common_scope
+from velocity.py.api.transactions.transaction import common_scope
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.embedded.backend import embedded_backend, engine_of
 from velocity.py.embedded.collection import EmbeddedCollection, direct

@@ -21,7 +21,7 @@ from velocity._core.errors import (
 from velocity.py.api.backend import BackendSnapshot
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
-from velocity.py.api.one_state import one_state
+from velocity.py.api.reads.one_state import one_state
 from velocity.py.runtime.threads import native_lock
 
 CLIENT_SNAPSHOTS_MAX = 100

@@ -8,7 +8,7 @@ from typing import Any
 from velocity._core.engine import ChangeReader, CollectionBase
 from velocity._core.errors import VelocityError
 from velocity._core.waiting import Wait
-from velocity.py.api.watch import Watch
+from velocity.py.api.reads.watch import Watch
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.change_summary import ChangeSummary

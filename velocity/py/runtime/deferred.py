@@ -23,9 +23,9 @@ class Deferred:
     a frequent path, and import the module for type checkers:
 
         if TYPE_CHECKING:
-            from velocity.py.api import aggregation
+            from velocity.py.api.reads import aggregation
         else:
-            aggregation = Deferred(globals(), "velocity.py.api.aggregation")
+            aggregation = Deferred(globals(), "velocity.py.api.reads.aggregation")
     """
 
     def __init__(self, namespace: dict[str, Any], module: str) -> None:

@@ -14,7 +14,7 @@ import time
 from velocity._core.engine import Request
 from velocity._core.errors import VelocityError
 from velocity._core.waiting import Wait
-from velocity.py.api.attempts import ATTEMPTS_MAX
+from velocity.py.api.writes.attempts import ATTEMPTS_MAX
 from velocity.py.embedded.write_feed import WriteFeed
 from velocity.py.rpc.dispatch import reply_of
 from velocity.py.rpc.watches import WatchRequest

@@ -8,9 +8,9 @@ from typing import Any
 
 from velocity._core.errors import QueryTimeoutError, UnavailableError
 from velocity._core.limits import Limits
-from velocity.py.api.batched_writes import has_progress
 from velocity.py.api.methods import Access
-from velocity.py.api.outcomes import SETTLED
+from velocity.py.api.writes.batched_writes import has_progress
+from velocity.py.api.writes.outcomes import SETTLED
 from velocity.py.config.settings import Config
 from velocity.py.platform.cgroup import machine_memory, memory_limit
 from velocity.py.rpc.dispatch import WireCall

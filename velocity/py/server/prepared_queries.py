@@ -1,4 +1,4 @@
-"""Finds, counts and claims that the core executes without the GIL (serve/query_handler.h).
+"""Finds, counts and claims that the core executes without the GIL (serve/handlers/query_handler.h).
 
 A Python thread executes the first call of each shape, which validates it and caches its plan. The
 core then gets a copy of that plan as a prepared statement. It returns each call that it declines to

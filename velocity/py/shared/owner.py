@@ -15,8 +15,8 @@ from typing import Any
 
 from velocity._core.engine import after_fork, detect_fork, recovered_sequence
 from velocity._core.waiting import Wait
-from velocity.py.api.attempts import Attempts
 from velocity.py.api.database import VelocityDB
+from velocity.py.api.writes.attempts import Attempts
 from velocity.py.config.settings import Config
 from velocity.py.embedded.backend import EmbeddedBackend, engine_of
 from velocity.py.runtime.threads import BackgroundThread, native_lock

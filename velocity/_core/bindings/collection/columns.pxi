@@ -154,7 +154,7 @@ cdef object object_of(uint8_t type, const int64_t *value):
 
 
 cdef class ColumnsBase(CollectionBase):
-    """Adds the column reads from which py/api/columns.py builds arrays."""
+    """Adds the column reads from which py/api/dataframes/columns.py builds arrays."""
 
     def _columns(self, paths, filter=None):
         """Return a ColumnData for each path, with one row per matching document. Without a

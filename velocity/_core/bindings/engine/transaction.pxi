@@ -1,8 +1,8 @@
 # TransactionBase: a transaction's frequent calls, on encoded documents. Included by engine.pyx.
 #
-# It is mixed into py/api/transaction.py's Transaction. Each method handles the common case, and
-# otherwise calls the inherited one, which also raises most errors. A buffered write is a Document
-# with a record, which has a version but no times.
+# It is mixed into py/api/transactions/transaction.py's Transaction. Each method handles the common
+# case, and otherwise calls the inherited one, which also raises most errors. A buffered write is a
+# Document with a record, which has a version but no times.
 #
 # Creating the dicts of Transaction costs as much as a write. So the reads and writes are kept as a
 # list of steps, until there are many or an inherited method uses the dicts.

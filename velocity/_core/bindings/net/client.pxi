@@ -1,6 +1,6 @@
 # The client's fast path for collection calls. Included by engine.pyx, after mailbox.pxi.
 
-cdef extern from "serve/exchange.h" nogil:
+cdef extern from "serve/client/exchange.h" nogil:
     ctypedef struct client_socket:
         int fd
         vel_tls *tls
@@ -11,7 +11,7 @@ cdef extern from "serve/exchange.h" nogil:
     void exchange_unblock(exchange_state *state, int fd)
     bint socket_has_input(int fd)
 
-cdef extern from "serve/transaction_request.h" nogil:
+cdef extern from "serve/protocol/transaction_request.h" nogil:
     ctypedef struct transaction_request:
         pass
     bint transaction_request_read(const uint8_t *data, size_t size, transaction_request *out)

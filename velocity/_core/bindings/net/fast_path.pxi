@@ -1,12 +1,13 @@
-# The client side of fast-path reads and writes (serve/fast_path.h). Included by engine.pyx.
+# The client side of fast-path reads and writes (serve/protocol/fast_path.h). Included by
+# engine.pyx.
 #
 # The client decodes documents with its own name dictionary, whose first entries are the server's. A
 # FastPathCall holds a request and the state needed to convert the reply into a result.
 
-cdef extern from "serve/frame.h" nogil:
+cdef extern from "serve/protocol/frame.h" nogil:
     enum: FRAME_HEAD, FRAME_PAYLOAD_MAX, FRAME_READ, FRAME_APPLY
 
-cdef extern from "serve/fast_path.h" nogil:
+cdef extern from "serve/protocol/fast_path.h" nogil:
     enum: FAST_PATH_WANT_CURRENT, FAST_PATH_DONE, FAST_PATH_UNMET, FAST_PATH_RETRY
     ctypedef struct fast_path_reply:
         int result

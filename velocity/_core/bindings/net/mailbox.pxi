@@ -1,6 +1,7 @@
-# The client side of a mailbox (serve/mailbox.h). Included by engine.pyx, after fast_path.pxi.
+# The client side of a mailbox (serve/transport/mailbox.h). Included by engine.pyx, after
+# fast_path.pxi.
 
-cdef extern from "serve/mailbox.h" nogil:
+cdef extern from "serve/transport/mailbox.h" nogil:
     ctypedef struct vel_spin:
         pass
     enum: MAIL_REQUEST_MAX, MAIL_REPLY_MAX
@@ -25,7 +26,7 @@ MAILBOX_PAYLOAD_MAX = MAIL_REQUEST_MAX  # bytes
 @cython.final
 @cython.no_gc
 cdef class Mailbox:
-    """Memory that a client shares with its server, for one call at a time (serve/mailbox.h).
+    """Memory that a client shares with its server, for one call at a time.
 
     `memory` is its file descriptor and `fd` that of the connection. `check_alive` is called after
     every `silence` seconds without a reply.

@@ -1,6 +1,6 @@
 # The Python interface of the server (serve/server.h). Included by engine.pyx.
 
-cdef extern from "serve/handler.h" nogil:
+cdef extern from "serve/handlers/handler.h" nogil:
     ctypedef enum vel_role:
         ROLE_WRITE
     ctypedef struct collection_role:
@@ -26,7 +26,7 @@ cdef extern from "serve/handler.h" nogil:
                               const uint8_t *data, size_t size, call_mode mode, vel_buffer *out,
                               handler_result *result, vel_error *error)
 
-cdef extern from "serve/handler.h":
+cdef extern from "serve/handlers/handler.h":
     void handler_release_dropped(vel_handler *a)
     void handler_close(vel_handler *a)
 

@@ -1,9 +1,9 @@
-# A server's prepared statements (serve/statements.h): the cached plans with which the core
+# A server's prepared statements (serve/handlers/statements.h): the cached plans with which the core
 # executes the calls of clients without the GIL. Included by engine.pyx.
 
 from cpython.ref cimport Py_DECREF, Py_INCREF
 
-cdef extern from "serve/query_call.h" nogil:
+cdef extern from "serve/protocol/query_call.h" nogil:
     enum: QUERY_COUNT
     ctypedef struct value_span "filter_value":
         const uint8_t *at
@@ -16,7 +16,7 @@ cdef extern from "serve/query_call.h" nogil:
         uint8_t *key
     bint query_call_read(const uint8_t *payload, size_t size, query_call *out)
 
-cdef extern from "serve/statements.h" nogil:
+cdef extern from "serve/handlers/statements.h" nogil:
     cdef struct vel_statement:
         void *owner
         vel_collection *collection

@@ -1,6 +1,6 @@
-# The Python interface of the TLS filter (serve/tls.h). Included by engine.pyx.
+# The Python interface of the TLS filter (serve/transport/tls.h). Included by engine.pyx.
 
-cdef extern from "serve/tls.h" nogil:
+cdef extern from "serve/transport/tls.h" nogil:
     ctypedef struct SSL_CTX:
         pass
     ctypedef struct vel_tls:

@@ -1,5 +1,5 @@
 # DocumentTable: documents outside a collection, such as a transaction's writes, with indexes that
-# are built on first use. py/api/lookup.py plans the queries. Included by engine.pyx.
+# are built on first use. py/api/transactions/lookup.py plans the queries. Included by engine.pyx.
 
 DEF CHUNK_KEYS = 256  # a chunk of SortedKeys is split at twice this size
 DEF TABLE_INDEXES_MAX = 32

@@ -1,5 +1,5 @@
-# Finds the operands for which a native collection is sampled (py/api/operand_checks.py). Included
-# by engine.pyx.
+# Finds the operands for which a native collection is sampled (py/api/checks/operand_checks.py).
+# Included by engine.pyx.
 
 from datetime import date
 

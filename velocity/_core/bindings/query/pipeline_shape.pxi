@@ -1,5 +1,5 @@
-# The shape of a pipeline, by which py/api/aggregation.py finds it compiled, and the copying and
-# measuring of its results. Included by engine.pyx.
+# The shape of a pipeline, by which py/api/reads/aggregation.py finds it compiled, and the copying
+# and measuring of its results. Included by engine.pyx.
 #
 # A shape is the pipeline as bytes, with its types and the order of its keys, but without its
 # *parameters*. These are the values that compiling does not depend on:

@@ -55,7 +55,7 @@ cdef extern from "db/calls.h" nogil:
     enum:
         CALL_PUT, CALL_SWAP, CALL_FIND_AND_UPDATE
 
-cdef extern from "serve/message.h" nogil:
+cdef extern from "serve/protocol/message.h" nogil:
     ctypedef struct span:
         const uint8_t *at
         const uint8_t *end

@@ -1,9 +1,9 @@
-# Leases and their renewal (serve/renewal.h). Included by engine.pyx.
+# Leases and their renewal (serve/client/renewal.h). Included by engine.pyx.
 #
 # A forked child leaves the inherited state untouched: it has no thread that renews, and the lock
 # may be held.
 
-cdef extern from "serve/renewal.h" nogil:
+cdef extern from "serve/client/renewal.h" nogil:
     ctypedef struct vel_lease:
         const uint8_t *id
         uint32_t id_size

@@ -21,7 +21,7 @@ cdef extern from "queue/timer.h" nogil:
     bint job_wait_begin(vel_engine *e, vel_collection *c, vel_waiter *w, call_mode mode)
     bint job_wait_end(vel_engine *e, vel_waiter *w, call_mode mode)
 
-cdef extern from "serve/queue_request.h" nogil:
+cdef extern from "serve/protocol/queue_request.h" nogil:
     enum:
         QUEUE_WAIT, QUEUE_PUT, QUEUE_CLAIM, QUEUE_TAKE, QUEUE_RENEW
     ctypedef struct queue_request:

@@ -6,9 +6,9 @@ from contextlib import closing, suppress
 from typing import TYPE_CHECKING
 
 from velocity._core.errors import ConfigError, ConflictError, ConsistencyError, NotFoundError
+from velocity.py.api.definitions.replication import is_unreplicated
 from velocity.py.api.queue.documents import INDEXES, RESERVED
 from velocity.py.api.queue.recognition import queue_fields
-from velocity.py.api.replication import is_unreplicated
 from velocity.py.records.enums import Consistency
 
 if TYPE_CHECKING:

@@ -16,7 +16,7 @@ from velocity._core.errors import (
     SchemaError,
     VelocityError,
 )
-from velocity.py.api.definition import is_queue
+from velocity.py.api.definitions.definition import is_queue
 from velocity.py.api.queue.adoption import (
     adopt,
     create_indexes,

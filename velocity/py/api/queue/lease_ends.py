@@ -15,13 +15,13 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.engine import QueryResult
 from velocity.py.api.collection import Collection, Level
-from velocity.py.api.columns import names_needed
-from velocity.py.api.cursor import Cursor
+from velocity.py.api.dataframes.columns import names_needed
 from velocity.py.api.handles import CollectionHandle
 from velocity.py.api.methods import Method
-from velocity.py.api.overlay import Page
 from velocity.py.api.queue.info import lease_end
 from velocity.py.api.queue.inspection import LEASES
+from velocity.py.api.reads.cursor import Cursor
+from velocity.py.api.transactions.overlay import Page
 from velocity.py.language.arguments import Sort, sort_of
 from velocity.py.language.id_field import ID
 from velocity.py.language.projections import part_of

@@ -16,8 +16,8 @@ from velocity._core.errors import (
     UnavailableError,
 )
 from velocity._core.loggers import logger
-from velocity.py.api.outcomes import add_attempt
 from velocity.py.api.queue.arguments import SECOND
+from velocity.py.api.writes.outcomes import add_attempt
 
 if TYPE_CHECKING:
     from logging import Logger

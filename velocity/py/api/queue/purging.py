@@ -7,11 +7,11 @@ from collections.abc import Mapping
 
 from velocity._core.document import Document
 from velocity._core.errors import MemoryLimitError, StorageError
-from velocity.py.api.filtered_writes import delete_if_unchanged
 from velocity.py.api.queue.events import CANCEL
 from velocity.py.api.queue.info import info_of
 from velocity.py.api.queue.inspection import expired, is_in
 from velocity.py.api.queue.store import JobStore
+from velocity.py.api.writes.filtered_writes import delete_if_unchanged
 
 BATCH = 10_000  # jobs
 

@@ -27,7 +27,6 @@ from velocity._core.errors import (
     VelocityError,
 )
 from velocity._core.limits import check, checked, on_cancel
-from velocity.py.api.attempts import ATTEMPTS_MAX, Attempts
 from velocity.py.api.methods import METHODS
 from velocity.py.api.queue import events
 from velocity.py.api.queue.arguments import SECOND, UNSET
@@ -43,13 +42,14 @@ from velocity.py.api.queue.transitions import (
     Rules,
     transition,
 )
+from velocity.py.api.writes.attempts import ATTEMPTS_MAX, Attempts
 from velocity.py.config.values import QUEUE_ATTEMPTS, QUEUE_LEASE
 from velocity.py.wire.values import encoded
 
 if TYPE_CHECKING:
     from velocity.py.api.backend import Op
     from velocity.py.api.collection import Collection
-    from velocity.py.api.watch import Watch
+    from velocity.py.api.reads.watch import Watch
 
 NOTHING, READY, DUE = range(3)  # the outcomes of a wait, as in db/waiters.h
 JOB_SIZE_MAX = 15 << 20  # bytes: its document must have space for a claim and an error

@@ -13,7 +13,6 @@ from velocity._core.errors import (
     collection_dropped_error,
     lease_lost,
 )
-from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import UNSUPPORTED
 from velocity.py.api.queue.arguments import SECOND, job_fields, own_id, timing
 from velocity.py.api.queue.events import DONE, Event
@@ -22,12 +21,13 @@ from velocity.py.api.queue.purging import awaits_removal
 from velocity.py.api.queue.queue import Queue
 from velocity.py.api.queue.records import Enqueued, Write
 from velocity.py.api.queue.store import JobStore, plain_ops
+from velocity.py.api.writes.attempts import Attempts
 
 if TYPE_CHECKING:
     from velocity.py.api.backend import Op
     from velocity.py.api.collection import Collection
     from velocity.py.api.queue.state import QueueState
-    from velocity.py.api.transaction import Transaction
+    from velocity.py.api.transactions.transaction import Transaction
 
 
 def _join(tx: Transaction, queue: Queue) -> None:

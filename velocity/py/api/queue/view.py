@@ -21,7 +21,6 @@ from velocity._core.limits import checked
 from velocity._core.reprs import lazy_repr
 from velocity._core.usage import forwarder
 from velocity.py.api.backend import DocumentScan
-from velocity.py.api.bulk import id_list
 from velocity.py.api.collection import Collection, Level
 from velocity.py.api.handles import ProxyCollection
 from velocity.py.api.methods import Call, Method
@@ -34,6 +33,7 @@ from velocity.py.api.queue.lease_ends import (
     with_lease_end,
     without,
 )
+from velocity.py.api.writes.bulk import id_list
 from velocity.py.language.arguments import ANY_ORDER, checked_count, has_operators
 from velocity.py.language.id_field import ID
 
@@ -161,7 +161,7 @@ def _aggregate(jobs: Collection, method: Method, given: dict[str, Any]) -> Any:
         stages = _pipeline(jobs, given["pipeline"], given.get("consistency"))
         return method.invoke(jobs, **{**given, "pipeline": stages})
     except QueryError:
-        from velocity.py.api.aggregation import check_stages
+        from velocity.py.api.reads.aggregation import check_stages
 
         try:
             check_stages(jobs, given["pipeline"])

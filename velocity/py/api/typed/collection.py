@@ -32,7 +32,7 @@ from velocity._core.limits import within
 from velocity._core.reprs import lazy_repr
 from velocity._core.usage import check_update, check_upsert, forwarder, warn_application
 from velocity.py.api.backend import load
-from velocity.py.api.batched_writes import write_all
+from velocity.py.api.checks.usage import argument_checks, checks_arguments, checks_position
 from velocity.py.api.collection import (
     REQUIRED,
     Collection,
@@ -42,12 +42,11 @@ from velocity.py.api.collection import (
     ScannedKeys,
     ScannedValues,
 )
-from velocity.py.api.cursor import BATCH_SIZE, Cursor
-from velocity.py.api.filtered_writes import CompiledUpdate, take, update_first, update_or_insert
+from velocity.py.api.definitions.indexes import IndexFields, parse_fields
 from velocity.py.api.handles import ProxyCollection
-from velocity.py.api.indexes import IndexFields, parse_fields
 from velocity.py.api.interface import SearchFields
 from velocity.py.api.methods import METHODS, Call, Method, Timeout
+from velocity.py.api.reads.cursor import BATCH_SIZE, Cursor
 from velocity.py.api.typed import defaults, validated_writes
 from velocity.py.api.typed.documents import Id, TypedDocuments, TypedTransaction, Update, given
 from velocity.py.api.typed.filters import stored_filter
@@ -56,7 +55,13 @@ from velocity.py.api.typed.results import TypedChangeEvent, TypedSearchHit, Type
 from velocity.py.api.typed.unique import may_be_rounded, unique_index_problem
 from velocity.py.api.typed.updates import stored_array_filters
 from velocity.py.api.typed.validation import REVALIDATION, Validate, ValidatedClaim, ValidatedUpdate
-from velocity.py.api.usage import argument_checks, checks_arguments, checks_position
+from velocity.py.api.writes.batched_writes import write_all
+from velocity.py.api.writes.filtered_writes import (
+    CompiledUpdate,
+    take,
+    update_first,
+    update_or_insert,
+)
 from velocity.py.language.arguments import SortOrder
 from velocity.py.language.id_field import ID
 from velocity.py.language.projections import returned_part
@@ -74,7 +79,7 @@ from velocity.py.values.native import has_native
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-    from velocity.py.api.transaction import Transaction
+    from velocity.py.api.transactions.transaction import Transaction
     from velocity.py.records.change_event import ChangeEvent
     from velocity.py.records.enums import Consistency
     from velocity.py.records.importing import ImportOptions, ImportReport, Paths
@@ -757,7 +762,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
 
     def import_file(self, path: Paths, **options: Unpack[ImportOptions]) -> ImportReport:
         """Import a file with the types and checks of the model. See `Collection.import_file`."""
-        run = load("velocity.py.transfer.typed_import:import_file")
+        run = load("velocity.py.tools.transfer.typed_import:import_file")
         report: ImportReport = run(self, path, options)
         return report
 
@@ -775,7 +780,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
 
         All rows are validated before the first is stored.
         """
-        put: Callable[..., int] = load("velocity.py.transfer.typed_import:put_arrow")
+        put: Callable[..., int] = load("velocity.py.tools.transfer.typed_import:put_arrow")
         run = partial(put, self, data=data, id_field=id_field, auto_id=auto_id, timezone=timezone)
         return self._steps(lambda: self._atomic("put_arrow", run, None, timeout))
 

@@ -9,11 +9,11 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.errors import ConflictError, QueryError, VelocityError
 from velocity._core.limits import checked
-from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import Op
-from velocity.py.api.batched_writes import all_ids, next_batch, report_progress
 from velocity.py.api.collection import Collection
-from velocity.py.api.filtered_writes import APPLICATION_LEASE
+from velocity.py.api.writes.attempts import Attempts
+from velocity.py.api.writes.batched_writes import all_ids, next_batch, report_progress
+from velocity.py.api.writes.filtered_writes import APPLICATION_LEASE
 from velocity.py.records.enums import Consistency
 from velocity.py.values.equality import values_equal
 

@@ -25,13 +25,11 @@ from velocity._core.usage import (
     check_update,
     forwarder,
 )
+from velocity.py.api.checks.operand_checks import open_checks
+from velocity.py.api.checks.sampling import BoundModel, Check, identity_of, sampler_of
+from velocity.py.api.checks.usage import checks_arguments
 from velocity.py.api.collection import Collection, Filter, Level, Objects
-from velocity.py.api.filtered_writes import APPLICATION_LEASE
 from velocity.py.api.methods import Timeout
-from velocity.py.api.operand_checks import open_checks
-from velocity.py.api.revisions import check_request_alone
-from velocity.py.api.sampling import BoundModel, Check, identity_of, sampler_of
-from velocity.py.api.swap import checked_swap
 from velocity.py.api.typed import origins
 from velocity.py.api.typed.assignments import Assignments
 from velocity.py.api.typed.harmless import harmless_test
@@ -44,7 +42,9 @@ from velocity.py.api.typed.translations import translations_of
 from velocity.py.api.typed.unfilled import instance_reader
 from velocity.py.api.typed.updates import stored_array_filters, stored_fields
 from velocity.py.api.typed.validation import Validate, ValidatedUpdate, validate_result
-from velocity.py.api.usage import checks_arguments
+from velocity.py.api.writes.filtered_writes import APPLICATION_LEASE
+from velocity.py.api.writes.revisions import check_request_alone
+from velocity.py.api.writes.swap import checked_swap
 from velocity.py.language.arguments import SortOrder
 from velocity.py.language.id_field import ID
 from velocity.py.language.updates import read_update
@@ -55,7 +55,7 @@ from velocity.py.schema.field_rules import rule_of
 from velocity.py.schema.validated import Declarations, ReadStored
 
 if TYPE_CHECKING:
-    from velocity.py.api.transaction import Transaction
+    from velocity.py.api.transactions.transaction import Transaction
 
 D = TypeVar("D")
 R = TypeVar("R")

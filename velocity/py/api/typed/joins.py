@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from velocity._core.errors import QueryError
+from velocity.py.api.checks.sampling import BoundModel, Check, Finding, Identity, identity_of
 from velocity.py.api.collection import Collection
-from velocity.py.api.sampling import BoundModel, Check, Finding, Identity, identity_of
 from velocity.py.api.typed.pipelines import stored_pipeline
 from velocity.py.api.typed.scope import Scope, limits_depth
 from velocity.py.schema.places import Place

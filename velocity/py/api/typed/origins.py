@@ -15,7 +15,7 @@ from typing import Any, NamedTuple, TypeVar
 from velocity._core.document import Document
 from velocity._core.errors import NOTHING_CHANGED, SchemaError
 from velocity._core.usage import warn_application
-from velocity.py.api.sampling import Sampler
+from velocity.py.api.checks.sampling import Sampler
 from velocity.py.schema.binding import Binding
 from velocity.py.schema.places import stored_names
 

@@ -15,8 +15,7 @@ from typing import Any
 from velocity._core.errors import NOTHING_CHANGED, QueryError, QueryTimeoutError
 from velocity._core.filter import Filter
 from velocity._core.suggestions import similar
-from velocity.py.api.collection import Collection
-from velocity.py.api.sampling import (
+from velocity.py.api.checks.sampling import (
     CHECKS_MAX,
     INCONCLUSIVE,
     Check,
@@ -26,6 +25,7 @@ from velocity.py.api.sampling import (
     sampled_values,
     values_at,
 )
+from velocity.py.api.collection import Collection
 from velocity.py.language.arguments import BRANCHES, has_operators, sort_of
 from velocity.py.language.id_field import ID
 from velocity.py.schema.field_rules import OUTPUT_ONLY, FieldRule

@@ -14,7 +14,7 @@ from velocity._core.reprs import AWAIT_CHANGES, lazy_repr
 from velocity._core.usage import LIMIT, SKIP, SORT, present_names
 
 if TYPE_CHECKING:
-    from velocity.py.api.watch import Watch
+    from velocity.py.api.reads.watch import Watch
     from velocity.py.records.change_event import ChangeEvent, ChangeKind
 
 T = TypeVar("T")

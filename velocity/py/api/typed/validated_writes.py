@@ -14,12 +14,12 @@ from velocity._core.errors import ConsistencyError, MemoryLimitError
 from velocity._core.foreign import TimeToLive
 from velocity._core.limits import checked
 from velocity._core.usage import warn_application
-from velocity.py.api import filtered_writes
-from velocity.py.api.batched_writes import next_batch, restricted
 from velocity.py.api.collection import Collection
-from velocity.py.api.filtered_writes import APPLICATION_LEASE, Filter
-from velocity.py.api.swap import checked_swap, swap_result
 from velocity.py.api.typed.validation import Validate, ValidatedUpdate
+from velocity.py.api.writes import filtered_writes
+from velocity.py.api.writes.batched_writes import next_batch, restricted
+from velocity.py.api.writes.filtered_writes import APPLICATION_LEASE, Filter
+from velocity.py.api.writes.swap import checked_swap, swap_result
 from velocity.py.records.enums import Consistency
 from velocity.py.records.results import CASRequest
 

@@ -16,7 +16,7 @@ from velocity._core.errors import NOTHING_CHANGED, ConflictError, SchemaError
 from velocity._core.foreign import TimeToLive
 from velocity._core.instances import INVALID
 from velocity.py.api.backend import Op
-from velocity.py.api.filtered_writes import APPLICATION_LEASE, CompiledUpdate, Filter, Write
+from velocity.py.api.writes.filtered_writes import APPLICATION_LEASE, CompiledUpdate, Filter, Write
 from velocity.py.language.updates import Change
 from velocity.py.schema.binding import Binding
 from velocity.py.schema.field_rules import rule_of

@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from velocity.py.api.watch import Watch
+    from velocity.py.api.reads.watch import Watch
 
 
 class Listeners:

@@ -11,7 +11,7 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from velocity.py.api.revisions import expects_revision
+from velocity.py.api.writes.revisions import expects_revision
 from velocity.py.language.arguments import has_operators
 from velocity.py.language.id_field import DEPTH_MAX
 from velocity.py.records.operation import BatchOperation

@@ -12,14 +12,14 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.engine import collection_checksum, set_fixed_time, track_checksum
 from velocity._core.errors import ConsistencyError
-from velocity.py.api.attempts import Attempts
 from velocity.py.api.collection import Collection
+from velocity.py.api.writes.attempts import Attempts
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.embedded.planner.plan import Plan
+from velocity.py.external.id_lookup import plan_by_id
 from velocity.py.language.arguments import Sort
 from velocity.py.language.conditions import has_document_operator
 from velocity.py.language.id_field import ID, names_id
-from velocity.py.storage.id_lookup import plan_by_id
 from velocity.py.values.clock import applied_time, is_applying
 from velocity.py.values.sorting import in_order
 

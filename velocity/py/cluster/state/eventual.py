@@ -29,10 +29,10 @@ from velocity._core.errors import (
 from velocity._core.loggers import logger
 from velocity._core.suggestions import similar
 from velocity.py.api.backend import Op
-from velocity.py.api.batched_writes import all_ids
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import Call, Target
+from velocity.py.api.writes.batched_writes import all_ids
 from velocity.py.cluster.raft.members import CLOCKS_PREFIX, EVENTUAL_META
 from velocity.py.cluster.state.catalog_cursor import find_collection
 from velocity.py.cluster.state.rewrites import Rewriter, wait_until_sent

@@ -12,7 +12,7 @@ from operator import attrgetter, itemgetter
 from typing import Any
 
 from velocity.py.api.backend import OpKind
-from velocity.py.api.filtered_writes import EDIT_FAILURES, CompiledUpdate, FilteredWrite
+from velocity.py.api.writes.filtered_writes import EDIT_FAILURES, CompiledUpdate, FilteredWrite
 from velocity.py.cluster.state.collections import ReplicaCollection
 from velocity.py.language.arguments import has_operators
 from velocity.py.values.sorting import in_order

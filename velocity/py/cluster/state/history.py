@@ -25,9 +25,9 @@ from weakref import WeakValueDictionary
 from velocity._core.document import Document, _copied
 from velocity._core.engine import ChangeReader, written_collections
 from velocity._core.errors import HistoryLostError, QueryError, database_closed
-from velocity.py.api.attempts import Attempts
 from velocity.py.api.database import VelocityDB
-from velocity.py.api.watch import MakeEvent
+from velocity.py.api.reads.watch import MakeEvent
+from velocity.py.api.writes.attempts import Attempts
 from velocity.py.cluster.raft.members import APPLIED
 from velocity.py.cluster.state.sequences import (
     CALL_BITS,
@@ -284,7 +284,7 @@ class ReplicaReader:
     """The interface of the core's ChangeReader, for a collection of a replica.
 
     It delivers the changes of an entry once all of it is applied. An interrupt loses no event
-    (api/watch.py): each step is stored with no call in between.
+    (api/reads/watch.py): each step is stored with no call in between.
     """
 
     def __init__(

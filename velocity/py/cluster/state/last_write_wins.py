@@ -24,7 +24,7 @@ from velocity._core.errors import (
     StorageError,
 )
 from velocity._core.loggers import logger
-from velocity.py.api.attempts import Attempts
+from velocity.py.api.writes.attempts import Attempts
 from velocity.py.cluster.raft.members import APPLIED, MEMBERS, Members
 from velocity.py.cluster.state.chunks import ChunkStore
 from velocity.py.cluster.state.clocks import Clock, clock_of, is_delivered, is_rewrite, origin_of

@@ -22,7 +22,7 @@ from velocity._core.errors import (
 )
 from velocity.py.api.backend import Op
 from velocity.py.api.database import VelocityDB
-from velocity.py.api.filtered_writes import CompiledUpdate
+from velocity.py.api.writes.filtered_writes import CompiledUpdate
 from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.state.claims import ahead_of, choose
 from velocity.py.cluster.state.closed import is_deterministic

@@ -35,10 +35,10 @@ from velocity._core.errors import (
 )
 from velocity._core.foreign import Default, plain
 from velocity._core.waiting import steady_clock
-from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import Backend
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import MERGE, METHODS, Access, method_names
+from velocity.py.api.writes.attempts import Attempts
 from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.raft.entries import CallBatch, unpack
 from velocity.py.cluster.raft.log import LogEntry

@@ -19,7 +19,7 @@ from velocity._core.errors import (
 from velocity.py.api.backend import Backend
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
-from velocity.py.api.watch import MakeEvent
+from velocity.py.api.reads.watch import MakeEvent
 from velocity.py.backup.create import open_backup
 from velocity.py.backup.restore import CACHE, building, check_restored, create_collections
 from velocity.py.cluster.raft.members import APPLIED, MEMBERS, REPLICA_META

@@ -14,8 +14,8 @@ from typing import Any, NamedTuple
 from velocity._core.document import Document
 from velocity._core.engine import validated_fields
 from velocity._core.errors import ConflictError
-from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import Op
+from velocity.py.api.writes.attempts import Attempts
 from velocity.py.cluster.state.clocks import Clock, clock_of, rewrite_clock
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.embedded.metadata import pack

@@ -14,13 +14,13 @@ from typing import Any, TypeVar
 from velocity._core.document import Document
 from velocity._core.errors import ConflictError, NotFoundError, SchemaError, UnavailableError
 from velocity._core.limits import LongList, Meter
-from velocity.py.api import filtered_writes
 from velocity.py.api.backend import SEARCH_CONDITIONS, Admin, Capabilities, Op
 from velocity.py.api.collection import Collection, Filter, Objects
 from velocity.py.api.database import VelocityDB
-from velocity.py.api.dry_run import validate_ops
 from velocity.py.api.handles import CollectionHandle
 from velocity.py.api.methods import METHODS, Call, Method
+from velocity.py.api.writes import filtered_writes
+from velocity.py.api.writes.dry_run import validate_ops
 from velocity.py.cluster.node import sizes
 from velocity.py.cluster.node.admission import admitted
 from velocity.py.cluster.node.node import CALL_MAX

@@ -10,7 +10,7 @@ from velocity._core.errors import ConflictError, UnavailableError
 from velocity._core.waiting import steady_clock
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
-from velocity.py.api.migration import reject_queue
+from velocity.py.api.definitions.migration import reject_queue
 from velocity.py.cluster.node.admission import admit
 from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.state.migrations import BEGIN, END, MIGRATE, STEP, SWAP

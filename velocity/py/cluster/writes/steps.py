@@ -9,10 +9,10 @@ from typing import Any
 from velocity._core.engine import CollectionBase, UnfilledDocuments
 from velocity._core.errors import ConflictError, DatabaseClosedError, UnavailableError
 from velocity._core.limits import check
-from velocity.py.api.attempts import Attempts
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import METHODS
+from velocity.py.api.writes.attempts import Attempts
 from velocity.py.cluster.node.admission import admit, admitted
 from velocity.py.cluster.node.node import CALL_MAX
 from velocity.py.cluster.node.proposals import EXPIRE

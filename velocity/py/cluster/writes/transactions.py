@@ -1,8 +1,9 @@
 """Commits a transaction that has run queries on replicated collections.
 
-The standard implementation (api/revalidation.py) repeats the queries on the local replica. The
-proposed writes then have conditions under which those results still hold when the entry is applied.
-If one fails, the commit validates the queries again, finally during a pause of their collections.
+The standard implementation (api/transactions/revalidation.py) repeats the queries on the local
+replica. The proposed writes then have conditions under which those results still hold when the
+entry is applied. If one fails, the commit validates the queries again, finally during a pause of
+their collections.
 """
 
 from __future__ import annotations

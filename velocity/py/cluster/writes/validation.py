@@ -15,12 +15,12 @@ from velocity._core.arguments import each
 from velocity._core.engine import as_pair
 from velocity._core.errors import NotFoundError
 from velocity.py.api.backend import Op
-from velocity.py.api.batch import BRANCH_KINDS, WRITES, checked, checked_condition
-from velocity.py.api.bulk import id_and_fields, id_list
 from velocity.py.api.collection import Collection
-from velocity.py.api.dry_run import validate_ops
 from velocity.py.api.methods import Method
-from velocity.py.api.swap import checked_swap
+from velocity.py.api.transactions.batch import BRANCH_KINDS, WRITES, checked, checked_condition
+from velocity.py.api.writes.bulk import id_and_fields, id_list
+from velocity.py.api.writes.dry_run import validate_ops
+from velocity.py.api.writes.swap import checked_swap
 from velocity.py.config.settings import Config
 from velocity.py.embedded.backend import EmbeddedBackend
 from velocity.py.language.arguments import has_operators

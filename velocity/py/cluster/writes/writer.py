@@ -11,7 +11,7 @@ from velocity.py.api.backend import SEARCH_CONDITIONS
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import Method
-from velocity.py.api.revisions import expects_revision
+from velocity.py.api.writes.revisions import expects_revision
 from velocity.py.cluster.node import sizes
 from velocity.py.cluster.node.admission import adds_data, admitted
 from velocity.py.cluster.node.node import Node

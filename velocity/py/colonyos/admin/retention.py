@@ -11,7 +11,7 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.errors import NotFoundError, QueryError
 from velocity.py.api.collection import Collection
-from velocity.py.api.outcomes import finishing
+from velocity.py.api.writes.outcomes import finishing
 from velocity.py.colonyos.admin.incremental_sweeps import IncrementalSweeps
 from velocity.py.colonyos.constants import CANCELLED, FAILED, RUNNING, SUCCESS
 from velocity.py.colonyos.storage.batches import BATCH, index_order

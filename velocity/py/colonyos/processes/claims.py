@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from typing import Any, Protocol
 
 from velocity._core.document import Document
-from velocity.py.api.attempts import Attempts
 from velocity.py.api.collection import Collection
+from velocity.py.api.writes.attempts import Attempts
 from velocity.py.colonyos.storage.store import now
 
 

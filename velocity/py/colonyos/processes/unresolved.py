@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from velocity._core.document import Document
-from velocity.py.api.outcomes import finishing
+from velocity.py.api.writes.outcomes import finishing
 from velocity.py.colonyos.constants import RUNNING, WAITING
 from velocity.py.colonyos.storage.collections import RESOLVED
 from velocity.py.colonyos.storage.store import Data

@@ -18,7 +18,7 @@ from velocity._core.document import Document
 from velocity._core.engine import before_commit_wait
 from velocity._core.errors import MemoryLimitError, StorageError, VelocityError
 from velocity._core.loggers import child_logger
-from velocity.py.api.outcomes import finishing
+from velocity.py.api.writes.outcomes import finishing
 from velocity.py.colonyos.identifiers import random_id
 from velocity.py.colonyos.storage.holds import Hold, add_hold, release_hold
 from velocity.py.colonyos.storage.step import Step

@@ -10,7 +10,7 @@ from velocity._core.engine import begin_transaction
 from velocity._core.errors import ConflictError, SchemaError
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
-from velocity.py.api.transaction import DirectTransaction, Transaction
+from velocity.py.api.transactions.transaction import DirectTransaction, Transaction
 from velocity.py.colonyos.storage.turns import Turn
 from velocity.py.embedded.backend import EmbeddedBackend
 

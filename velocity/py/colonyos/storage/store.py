@@ -32,9 +32,9 @@ from velocity._core.errors import (
 )
 from velocity._core.loggers import child_logger
 from velocity._core.suggestions import similar
-from velocity.py.api.attempts import Attempts
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
+from velocity.py.api.writes.attempts import Attempts
 from velocity.py.colonyos.constants import ZERO_TIME
 from velocity.py.colonyos.identifiers import random_id
 from velocity.py.colonyos.serialization.json_kinds import wrong

@@ -18,7 +18,7 @@ from typing import Any
 from velocity._core.engine import follow_catch_up
 from velocity._core.errors import UnavailableError
 from velocity._core.interrupts import reraise_interrupt
-from velocity.py.api.attempts import Attempts
+from velocity.py.api.writes.attempts import Attempts
 from velocity.py.embedded.search.files import SEGMENT_LIST, checked_state, directories_of
 from velocity.py.platform.files import path_of
 from velocity.py.platform.temporary import MEMORY, temporary_directory

@@ -17,8 +17,8 @@ from asgiref.sync import sync_to_async
 from django.core.cache.backends.base import DEFAULT_TIMEOUT, BaseCache
 
 import velocity
-from velocity.py.api.filtered_writes import APPLICATION_LEASE
 from velocity.py.api.queue.outages import with_resends
+from velocity.py.api.writes.filtered_writes import APPLICATION_LEASE
 from velocity.py.integrations.databases import database
 from velocity.py.integrations.django.storage import check_options, checked_url
 from velocity.py.integrations.levels import strong_collection

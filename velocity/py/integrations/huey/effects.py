@@ -15,7 +15,7 @@ from huey.exceptions import TaskTimeout
 import velocity
 from velocity.py.api.queue.outages import TRANSIENT
 from velocity.py.api.queue.transactional import is_committed, is_enlisted
-from velocity.py.api.retries import Retries
+from velocity.py.api.transactions.retries import Retries
 
 RUNS_MAX = 20  # of a task whose transaction conflicts, in one delivery
 

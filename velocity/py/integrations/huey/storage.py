@@ -19,8 +19,8 @@ from huey.constants import EmptyData
 from huey.storage import BaseStorage
 
 import velocity
-from velocity.py.api.attempts import ATTEMPTS_MAX
 from velocity.py.api.queue.outages import FULL, with_resends
+from velocity.py.api.writes.attempts import ATTEMPTS_MAX
 from velocity.py.integrations.databases import database
 from velocity.py.integrations.levels import strong_collection
 from velocity.py.integrations.writes import is_job_of, retry_while_held, store_result

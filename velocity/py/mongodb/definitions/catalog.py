@@ -23,9 +23,12 @@ from velocity._core.errors import (
     collection_dropped_error,
 )
 from velocity._core.limits import check, remaining
-from velocity.py.api.attempts import Attempts
-from velocity.py.api.outcomes import finishing, preparing
+from velocity.py.api.writes.attempts import Attempts
+from velocity.py.api.writes.outcomes import finishing, preparing
 from velocity.py.embedded.metadata import pack_definition
+from velocity.py.external.leases import Lease, Observer, State
+from velocity.py.external.pending import PENDING
+from velocity.py.external.primitives import CatalogEntry
 from velocity.py.mongodb.client import transactions
 from velocity.py.mongodb.client.commits import await_commits
 from velocity.py.mongodb.client.connection import (
@@ -51,9 +54,6 @@ from velocity.py.mongodb.definitions.fences import Fences
 from velocity.py.mongodb.definitions.heartbeats import heartbeat
 from velocity.py.mongodb.definitions.leases import EntryStore, NameStore
 from velocity.py.mongodb.layout import Stored
-from velocity.py.storage.leases import Lease, Observer, State
-from velocity.py.storage.pending import PENDING
-from velocity.py.storage.primitives import CatalogEntry
 
 CATALOG = "velocity.catalog"
 

@@ -9,12 +9,12 @@ from functools import cached_property
 
 from velocity.py.embedded.indexes import definition_of
 from velocity.py.embedded.metadata import Metadata, has_native_types, pack_definition, unpack
+from velocity.py.external.pending import PENDING, metadata_of
+from velocity.py.external.primitives import CatalogEntry
 from velocity.py.mongodb.definitions.indexes import StoredIndex, identity, stored_index
 from velocity.py.mongodb.definitions.partial_filters import paths_in
 from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import IndexDefinition
-from velocity.py.storage.pending import PENDING, metadata_of
-from velocity.py.storage.primitives import CatalogEntry
 
 
 @dataclass(frozen=True)

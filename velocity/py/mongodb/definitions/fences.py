@@ -11,7 +11,7 @@ from __future__ import annotations
 import math
 
 from velocity._core.errors import PermissionDeniedError
-from velocity.py.api.attempts import Attempts
+from velocity.py.api.writes.attempts import Attempts
 from velocity.py.mongodb.client.connection import Connection
 from velocity.py.mongodb.client.errors import VALIDATION_FAILED, RejectedError
 from velocity.py.mongodb.definitions import ddl, sealing

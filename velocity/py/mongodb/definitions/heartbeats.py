@@ -8,10 +8,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
 from velocity._core.errors import VelocityError
+from velocity.py.external.leases import RENEWAL
 from velocity.py.mongodb.client.connection import Connection, StoredCollection
 from velocity.py.mongodb.definitions.definition import Definition
 from velocity.py.mongodb.definitions.entries import unchanged
-from velocity.py.storage.leases import RENEWAL
 
 
 @contextmanager

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from velocity._core.errors import collection_dropped_error
+from velocity.py.external.leases import State
 from velocity.py.mongodb.client.connection import Connection, StoredCollection
 from velocity.py.mongodb.client.errors import DUPLICATE_KEY, RejectedError
 from velocity.py.mongodb.definitions.entries import FORMAT, state_fields
 from velocity.py.mongodb.layout import Stored
-from velocity.py.storage.leases import State
 
 
 class EntryStore:

@@ -13,7 +13,7 @@ from contextlib import AbstractContextManager
 
 from velocity._core.errors import ConfigError
 from velocity._core.limits import remaining
-from velocity.py.api.attempts import Attempts
+from velocity.py.api.writes.attempts import Attempts
 from velocity.py.mongodb.client.connection import Connection, within_limit
 from velocity.py.mongodb.definitions.definition import Definition
 from velocity.py.mongodb.layout import SEALED

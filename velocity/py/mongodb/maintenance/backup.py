@@ -20,13 +20,13 @@ from velocity._core.errors import BackupError, NotFoundError, UnavailableError
 from velocity.py.backup.create import BackupReport, Progress, Summary, make_backup
 from velocity.py.backup.staging import Staging, staging
 from velocity.py.embedded.metadata import SHARD, empty_definition, pack_definition, unpack
+from velocity.py.external.pending import FILLING, packed_definition
 from velocity.py.mongodb.client.connection import Connection
 from velocity.py.mongodb.client.errors import SNAPSHOT_LOST, RejectedError
 from velocity.py.mongodb.definitions.catalog import Catalog
 from velocity.py.mongodb.definitions.definition import Definition
 from velocity.py.mongodb.layout import Stored, decode_record
 from velocity.py.mongodb.maintenance import replay
-from velocity.py.storage.pending import FILLING, packed_definition
 
 BATCH = 1000  # documents per reply, and per call of `progress`
 CHECKPOINT_ATTEMPTS = 100

@@ -12,6 +12,7 @@ from velocity._core.errors import (
     StorageError,
     UnavailableError,
 )
+from velocity.py.external import abandoned
 from velocity.py.mongodb.client.connection import Connection
 from velocity.py.mongodb.definitions import ddl
 from velocity.py.mongodb.definitions.catalog import Catalog
@@ -20,7 +21,6 @@ from velocity.py.mongodb.maintenance import unsealed
 from velocity.py.mongodb.maintenance.statistics import storage_by_shard
 from velocity.py.monitoring.alerts import space_alert
 from velocity.py.records.copying import MARKER
-from velocity.py.storage import abandoned
 
 TIMEOUT_MAX = 20.0  # seconds; a router gives up on a shard, and names it, after 15
 LIFETIME, LIFETIME_MAX = "transactionLifetimeLimitSeconds", 30

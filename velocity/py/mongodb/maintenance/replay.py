@@ -15,12 +15,12 @@ from bson import Timestamp
 from pymongo.errors import OperationFailure
 
 from velocity._core.errors import BackupError
+from velocity.py.external.primitives import Record
 from velocity.py.mongodb.client.connection import Connection
 from velocity.py.mongodb.layout import Stored, decode_record
 from velocity.py.mongodb.streams.changes import BATCH, HISTORY_LOST, is_probe
 from velocity.py.mongodb.streams.clock import nudge
 from velocity.py.mongodb.streams.sequences import tick_of, time_of_token
-from velocity.py.storage.primitives import Record
 
 POLL_MS = 100
 _HISTORY_LOST = HISTORY_LOST | {47}  # NoMatchingDocument: a pre-image is missing

@@ -23,7 +23,7 @@ from velocity.py.mongodb.reads.sorts import is_partly_indexed
 from velocity.py.mongodb.reads.source import Source
 
 if TYPE_CHECKING:
-    from velocity.py.api.aggregation import PipelineInput, PushedDown
+    from velocity.py.api.reads.aggregation import PipelineInput, PushedDown
 
 _BLOCKING = GROUPING | {"$sort", "$sample", "$facet"}  # they read all of their input
 _FEW = 1000  # rows that may be computed although the caller might not read them

@@ -25,13 +25,13 @@ from velocity._core.loggers import logger
 from velocity.py.api.queue.documents import BLOCKED, KEY_INDEX, RESERVED, SETTINGS, SLOT_INDEX
 from velocity.py.api.queue.records import Write
 from velocity.py.api.queue.store import JobStore, plain_ops
+from velocity.py.external import writes
 from velocity.py.mongodb.client import transactions
 from velocity.py.mongodb.layout import Stored
 from velocity.py.mongodb.queue.survey import BLOCKS_RETRIES, Survey
 from velocity.py.mongodb.queue.table import KEY_ORDER, UNFINISHED, JobTable
 from velocity.py.mongodb.reads.source import Source
 from velocity.py.mongodb.writes import commit
-from velocity.py.storage import writes
 
 LOCK = f"{RESERVED}key/"  # with a key, an id that is always absent
 SWEPT = 64  # jobs that one step of the sweep reads

@@ -10,7 +10,6 @@ from typing import Any, cast
 
 from velocity._core.document import Document
 from velocity._core.errors import PermissionDeniedError, VelocityError
-from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import Op
 from velocity.py.api.queue import events
 from velocity.py.api.queue.arguments import SECOND, UNSET
@@ -25,8 +24,10 @@ from velocity.py.api.queue.schedules import enqueue_due
 from velocity.py.api.queue.settings import store_settings
 from velocity.py.api.queue.store import CLAIM_BYTES, check_size
 from velocity.py.api.queue.transitions import Rules
+from velocity.py.api.writes.attempts import Attempts
 from velocity.py.config.values import QUEUE_ATTEMPTS, QUEUE_LEASE
 from velocity.py.embedded.queue import mark_rules
+from velocity.py.external import definitions
 from velocity.py.mongodb.layout import Stored
 from velocity.py.mongodb.querying import QueryingCollection
 from velocity.py.mongodb.queue.claims import LeaseEnded, RulesAdded, Search, Terms
@@ -39,7 +40,6 @@ from velocity.py.mongodb.queue.waiting import Waiting
 from velocity.py.mongodb.reads.source import Source
 from velocity.py.mongodb.writes import locking
 from velocity.py.mongodb.writes.edits import Unsuitable
-from velocity.py.storage import definitions
 
 BATCH = 256  # jobs that are settled or renewed together
 RECOVERIES_MAX = 3  # ended leases that one claim stops for

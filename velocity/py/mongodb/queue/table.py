@@ -15,10 +15,10 @@ from pymongo.client_session import ClientSession
 from velocity._core.document import Document
 from velocity._core.engine import check_write, make_documents
 from velocity._core.errors import ConfigError, NotFoundError, SchemaError, VelocityError
-from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import Op
 from velocity.py.api.queue.arguments import SECOND
 from velocity.py.api.queue.documents import KEY_INDEX, SLOT_INDEX
+from velocity.py.api.writes.attempts import Attempts
 from velocity.py.embedded.metadata import QUEUE_RULES
 from velocity.py.mongodb.client.errors import BAD_VALUE, VALIDATION_FAILED, RejectedError
 from velocity.py.mongodb.definitions import ddl

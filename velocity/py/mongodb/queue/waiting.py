@@ -18,7 +18,7 @@ from velocity._core.limits import check, on_cancel
 from velocity.py.api.queue.arguments import SECOND
 from velocity.py.api.queue.documents import BLOCKED, TIMED
 from velocity.py.api.queue.store import DUE, NOTHING, READY
-from velocity.py.api.watch import Watch
+from velocity.py.api.reads.watch import Watch
 from velocity.py.mongodb.queue.claims import Search
 from velocity.py.mongodb.queue.survey import LIFETIME
 

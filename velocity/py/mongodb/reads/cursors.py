@@ -24,7 +24,7 @@ from pymongo.cursor import Cursor
 
 from velocity._core.errors import UnavailableError
 from velocity.py.api.collection import Collection
-from velocity.py.api.cursor import Batch, LocalBatches
+from velocity.py.api.reads.cursor import Batch, LocalBatches
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb.client.connection import POLL, StoredCollection
 from velocity.py.mongodb.client.errors import (

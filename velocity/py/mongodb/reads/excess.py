@@ -12,9 +12,9 @@ from velocity._core.document import Document
 from velocity._core.engine import QueryResult, decoded_size
 from velocity._core.errors import PerformanceWarning, QueryTimeoutError
 from velocity._core.plurals import counted
-from velocity.py.api.cursor import Batch, Batches
+from velocity.py.api.checks.usage import QUERIES, query_of
 from velocity.py.api.methods import METHODS, Call
-from velocity.py.api.usage import QUERIES, query_of
+from velocity.py.api.reads.cursor import Batch, Batches
 from velocity.py.mongodb.client.transfer import Transfer, is_measuring
 from velocity.py.monitoring.call_stats import SLOW_KEPT, report_slow_query
 

@@ -11,11 +11,11 @@ from collections.abc import Callable, Iterator
 from datetime import date
 from typing import Any, NamedTuple
 
+from velocity.py.external.primitives import Record
 from velocity.py.language.arguments import Sort
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb.layout import Stored, encode_path, encode_value, has_position
 from velocity.py.mongodb.reads.sorts import key_of, outer_lists, value_of
-from velocity.py.storage.primitives import Record
 from velocity.py.values.ordering import order_key
 
 # A comparison matches only values of one class. These are the classes of scalars, in their order.

@@ -12,6 +12,7 @@ from typing import Any
 
 from bson import Timestamp
 
+from velocity.py.external.primitives import Record
 from velocity.py.language.aggregate.list_projections import is_slice, slice_bounds
 from velocity.py.language.aggregate.projection import excludes_fields, flattened, is_flag
 from velocity.py.language.arguments import BRANCHES
@@ -20,7 +21,6 @@ from velocity.py.mongodb.client import transfer
 from velocity.py.mongodb.layout import Stored, decode_record, encode_name
 from velocity.py.mongodb.reads.filters import DEPTH_MAX, translate_filter
 from velocity.py.mongodb.reads.source import METADATA
-from velocity.py.storage.primitives import Record
 
 Path = tuple[str, ...]  # of stored names
 WHOLE: Path = ()

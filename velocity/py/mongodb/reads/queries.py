@@ -12,7 +12,9 @@ from typing import Any, NamedTuple
 
 from velocity._core.errors import SchemaError
 from velocity._core.filter import Filter
-from velocity.py.api.batched_writes import restricted
+from velocity.py.api.writes.batched_writes import restricted
+from velocity.py.external.primitives import Record
+from velocity.py.external.stage import check_sort
 from velocity.py.language import document_operators  # noqa: F401  # declares $expr and others
 from velocity.py.language.arguments import Sort
 from velocity.py.language.expressions.sort import sorted_first
@@ -37,8 +39,6 @@ from velocity.py.mongodb.reads.sorts import (
 )
 from velocity.py.mongodb.reads.source import Source
 from velocity.py.mongodb.reads.ties import head_of
-from velocity.py.storage.primitives import Record
-from velocity.py.storage.stage import check_sort
 
 _COUNT_MAX = 1 << 61  # of skip and limit, whose sum must fit in 64 bits
 _SKIPPED_MAX = 100  # documents that the client skips rather than ask for a plan

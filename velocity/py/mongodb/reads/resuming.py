@@ -15,6 +15,7 @@ from functools import cached_property, partial
 from itertools import islice
 
 from velocity._core.errors import SchemaError
+from velocity.py.external.primitives import Record
 from velocity.py.language.arguments import Sort
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb.client.errors import RejectedError
@@ -35,7 +36,6 @@ from velocity.py.mongodb.reads.sorts import (
     with_tie_breakers,
 )
 from velocity.py.mongodb.reads.source import Source
-from velocity.py.storage.primitives import Record
 
 Records = Generator[Record, None, None]
 

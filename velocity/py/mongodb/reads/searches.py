@@ -6,13 +6,13 @@ import time
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
+from velocity.py.external.primitives import Record
+from velocity.py.external.reads import live
 from velocity.py.language.arguments import Sort
 from velocity.py.mongodb.reads import queries
 from velocity.py.mongodb.reads.projections import Projection
 from velocity.py.mongodb.reads.sorts import key_of
 from velocity.py.mongodb.reads.source import METADATA, Source
-from velocity.py.storage.primitives import Record
-from velocity.py.storage.reads import live
 from velocity.py.values.equality import copied
 
 

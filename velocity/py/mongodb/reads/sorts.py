@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from itertools import accumulate
 from typing import Any
 
+from velocity.py.external.primitives import Record
 from velocity.py.language.arguments import Sort
 from velocity.py.language.expressions.sort import sort_key
 from velocity.py.language.id_field import ID
@@ -14,7 +15,6 @@ from velocity.py.mongodb.client.errors import AMBIGUOUS_POSITION
 from velocity.py.mongodb.definitions.definition import Definition
 from velocity.py.mongodb.definitions.indexes import KEYS_MAX, StoredIndex
 from velocity.py.mongodb.layout import Stored, decode_name, encode_path
-from velocity.py.storage.primitives import Record
 
 _POSITION = re.compile("0|[1-9][0-9]{0,8}")
 _PARALLEL_LISTS = "parallel arrays"  # in the error for a sort by two lists of one document

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 from pymongo.client_session import ClientSession
 
 from velocity._core.limits import check, remaining
+from velocity.py.external.primitives import Record
 from velocity.py.mongodb.client import transactions
 from velocity.py.mongodb.client.connection import Connection, StoredCollection, within_limit
 from velocity.py.mongodb.client.read_time import Latest
@@ -21,7 +22,6 @@ from velocity.py.mongodb.layout import Stored, decode_record, id_range, unexpire
 from velocity.py.mongodb.reads import journals, sole_member
 from velocity.py.mongodb.reads.sizes import count_live
 from velocity.py.mongodb.reads.states import ReadState
-from velocity.py.storage.primitives import Record
 
 IDS_MAX = 1000  # in one query
 METADATA = {f"_v.{name}": 1 for name in "vcme"}  # the projection for a record without fields

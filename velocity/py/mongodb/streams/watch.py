@@ -19,7 +19,7 @@ from velocity._core.errors import (
     database_closed,
 )
 from velocity._core.filter import Filter
-from velocity.py.api.watch import SLICE, MakeEvent, Watch, removal_filter
+from velocity.py.api.reads.watch import SLICE, MakeEvent, Watch, removal_filter
 from velocity.py.embedded.history_start import check_resumable
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb.reads.source import Source
@@ -115,7 +115,7 @@ class _Watched(NamedTuple):
 class MongoReader:
     """The interface of the core's ChangeReader, over a subscription.
 
-    An interrupt loses and repeats no event (api/watch.py): an event and its place are stored
+    An interrupt loses and repeats no event (api/reads/watch.py): an event and its place are stored
     with no call in between, and its change leaves the queue only afterwards.
     """
 

@@ -18,6 +18,7 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.engine import make_documents
 from velocity._core.filter import Filter
+from velocity.py.external.stage import check_sort
 from velocity.py.language.arguments import Sort
 from velocity.py.mongodb.definitions.definition import Definition
 from velocity.py.mongodb.definitions.partial_filters import allowed_values
@@ -31,7 +32,6 @@ from velocity.py.mongodb.writes.positional import Selectors
 from velocity.py.mongodb.writes.races import LostError
 from velocity.py.mongodb.writes.rules import top_level
 from velocity.py.mongodb.writes.single import Modified, SingleWrites
-from velocity.py.storage.stage import check_sort
 
 CANDIDATES = 16  # read at once after another worker has won the first
 _ID_INDEX = "_id_"

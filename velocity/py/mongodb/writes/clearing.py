@@ -6,7 +6,7 @@ from collections.abc import Callable
 from contextlib import nullcontext
 
 from velocity._core.errors import ConflictError, UnavailableError, VelocityError
-from velocity.py.api.outcomes import finishing
+from velocity.py.api.writes.outcomes import finishing
 from velocity.py.mongodb.client.errors import TRANSACTION_TOO_LARGE, RejectedError
 from velocity.py.mongodb.layout import Stored
 from velocity.py.mongodb.reads.source import Source

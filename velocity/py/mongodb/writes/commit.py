@@ -19,7 +19,9 @@ from pymongo import DeleteOne, ReplaceOne, UpdateMany, UpdateOne
 from pymongo.client_session import ClientSession
 
 from velocity._core.errors import ConflictError
-from velocity.py.api.attempts import OPTIMISTIC_MAX
+from velocity.py.api.writes.attempts import OPTIMISTIC_MAX
+from velocity.py.external.primitives import Change
+from velocity.py.external.stage import StagePool
 from velocity.py.mongodb.client import transactions
 from velocity.py.mongodb.client.errors import DUPLICATE_KEY, VALIDATION_FAILED, RejectedError
 from velocity.py.mongodb.definitions.definition import without_pending
@@ -28,8 +30,6 @@ from velocity.py.mongodb.reads.searches import Searches
 from velocity.py.mongodb.reads.source import IDS_MAX, METADATA, Source
 from velocity.py.mongodb.writes.key_locks import KeyLocks
 from velocity.py.mongodb.writes.unique import UniqueKeys, release
-from velocity.py.storage.primitives import Change
-from velocity.py.storage.stage import StagePool
 
 
 class Lock(Protocol):

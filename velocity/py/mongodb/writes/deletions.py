@@ -5,14 +5,14 @@ from __future__ import annotations
 import secrets
 import time
 
+from velocity.py.external.primitives import Change, Record
+from velocity.py.external.stage import StagePool
 from velocity.py.mongodb.client import transfer
 from velocity.py.mongodb.definitions.dependencies import projection_for
 from velocity.py.mongodb.layout import Stored, decode_record, unexpired
 from velocity.py.mongodb.reads.source import IDS_MAX, Source
 from velocity.py.mongodb.writes import commit
 from velocity.py.mongodb.writes.unique import UniqueKeys, release
-from velocity.py.storage.primitives import Change, Record
-from velocity.py.storage.stage import StagePool
 
 
 def delete_matches(stages: StagePool, source: Source, query: Stored) -> int:

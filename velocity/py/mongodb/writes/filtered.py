@@ -16,8 +16,9 @@ from pymongo.client_session import ClientSession
 
 from velocity._core.errors import ConflictError
 from velocity._core.limits import check, remaining
-from velocity.py.api.attempts import OPTIMISTIC_MAX, Attempts
-from velocity.py.api.filtered_writes import FilteredWrite
+from velocity.py.api.writes.attempts import OPTIMISTIC_MAX, Attempts
+from velocity.py.api.writes.filtered_writes import FilteredWrite
+from velocity.py.external.stage import StagePool
 from velocity.py.mongodb.client import transactions
 from velocity.py.mongodb.client.connection import within_limit
 from velocity.py.mongodb.layout import Stored, unexpired
@@ -29,7 +30,6 @@ from velocity.py.mongodb.writes import commit, deletions, edits
 from velocity.py.mongodb.writes.conditions import Unsuitable
 from velocity.py.mongodb.writes.positional import Selectors
 from velocity.py.mongodb.writes.single import ONLY_OUTCOME, SingleWrites
-from velocity.py.storage.stage import StagePool
 
 SEARCH_MAX = 5.0  # seconds of a search that a transaction repeats
 

@@ -12,12 +12,12 @@ from contextlib import suppress
 
 from velocity._core.errors import VelocityError
 from velocity.py.api.backend import Op
+from velocity.py.external.pending import definition_of
+from velocity.py.external.primitives import CatalogEntry, Record
+from velocity.py.external.reads import live
+from velocity.py.external.stage import StagePool
 from velocity.py.mongodb.reads.source import Source
 from velocity.py.mongodb.writes.unique import UniqueKeys, holder_ids
-from velocity.py.storage.pending import definition_of
-from velocity.py.storage.primitives import CatalogEntry, Record
-from velocity.py.storage.reads import live
-from velocity.py.storage.stage import StagePool
 from velocity.py.values.clock import fixed_time
 
 

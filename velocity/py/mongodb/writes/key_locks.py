@@ -25,7 +25,8 @@ from pymongo.client_session import ClientSession
 
 from velocity._core.errors import PermissionDeniedError, QueryError, SchemaError, UnavailableError
 from velocity._core.limits import check
-from velocity.py.api.outcomes import preparing
+from velocity.py.api.writes.outcomes import preparing
+from velocity.py.external.primitives import Change
 from velocity.py.language.id_field import ID
 from velocity.py.language.upsert import equalities
 from velocity.py.mongodb.client.errors import AbortedError, RejectedError
@@ -34,7 +35,6 @@ from velocity.py.mongodb.definitions.catalog import CATALOG
 from velocity.py.mongodb.layout import Stored, has_position
 from velocity.py.mongodb.reads.searches import Ids, Searches
 from velocity.py.mongodb.reads.source import Source
-from velocity.py.storage.primitives import Change
 from velocity.py.values.ordering import order_key
 
 SLOTS = 128  # commits that can hold keys of one collection at once

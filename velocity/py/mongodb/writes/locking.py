@@ -1,4 +1,4 @@
-"""DocumentLock: the lock under which a write finishes after conflicts (api/attempts.py).
+"""DocumentLock: the lock under which a write finishes after conflicts (api/writes/attempts.py).
 
 MongoDB's only lock on a document is an uncommitted write. So under this lock, each read first
 writes its documents in a transaction, which stays open until the call commits in it. Other writers
@@ -18,6 +18,7 @@ from typing import TypeVar
 from pymongo.client_session import ClientSession
 
 from velocity._core.errors import ConflictError, SchemaError, UnavailableError
+from velocity.py.external.primitives import Record
 from velocity.py.mongodb.client import transactions
 from velocity.py.mongodb.client.connection import Connection
 from velocity.py.mongodb.client.errors import AbortedError
@@ -26,7 +27,6 @@ from velocity.py.mongodb.reads.projections import Projection
 from velocity.py.mongodb.reads.queries import Query
 from velocity.py.mongodb.reads.source import IDS_MAX, Source
 from velocity.py.mongodb.writes.commit import lock_absent, lock_documents
-from velocity.py.storage.primitives import Record
 
 T = TypeVar("T")
 

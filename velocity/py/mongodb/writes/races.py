@@ -12,8 +12,8 @@ import time
 from typing import Literal
 
 from velocity._core.limits import remaining
-from velocity.py.api.attempts import OPTIMISTIC_MAX, Attempts
 from velocity.py.api.collection import Collection
+from velocity.py.api.writes.attempts import OPTIMISTIC_MAX, Attempts
 
 UNLOCKED_MAX = 20  # attempts on different documents
 PAUSE_FACTOR, PAUSE_MAX = 16, 1.0  # the latter in seconds

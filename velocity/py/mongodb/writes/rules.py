@@ -10,14 +10,14 @@ from velocity._core.engine import CollectionBase, detect_fork, validated_fields
 from velocity._core.errors import SchemaError
 from velocity._core.foreign import Default
 from velocity.py.embedded.metadata import empty_definition
+from velocity.py.external.pending import PENDING, packed_definition
+from velocity.py.external.stage import Stage
 from velocity.py.mongodb.definitions.definition import Definition
 from velocity.py.mongodb.definitions.dependencies import before_position, paths_of
 from velocity.py.mongodb.layout import encode_value
 from velocity.py.records.index_info import IndexDefinition
 from velocity.py.runtime.forks import reset_on_fork
 from velocity.py.runtime.threads import released_on_fork
-from velocity.py.storage.pending import PENDING, packed_definition
-from velocity.py.storage.stage import Stage
 
 
 class Rules:

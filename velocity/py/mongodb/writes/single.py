@@ -14,7 +14,8 @@ from pymongo.client_session import ClientSession
 
 from velocity._core.document import Document, revision_parts
 from velocity._core.engine import CASResult, cas_result_of, make_documents
-from velocity.py.api.swap import Swap
+from velocity.py.api.writes.swap import Swap
+from velocity.py.external.primitives import Change, Record
 from velocity.py.mongodb.client import transactions
 from velocity.py.mongodb.layout import (
     Stored,
@@ -29,7 +30,6 @@ from velocity.py.mongodb.writes.commit import lock_for_deletion, write_documents
 from velocity.py.mongodb.writes.edits import Edit, Unsuitable
 from velocity.py.mongodb.writes.positional import Selectors
 from velocity.py.mongodb.writes.rules import Rules
-from velocity.py.storage.primitives import Change, Record
 from velocity.py.values.clock import commit_time
 from velocity.py.values.equality import values_equal
 

@@ -20,15 +20,15 @@ from velocity._core.engine import CollectionBase, create_index, find_index
 from velocity._core.errors import SchemaError
 from velocity.py.embedded import indexes
 from velocity.py.embedded.metadata import empty_definition
+from velocity.py.external.primitives import Change, Record
+from velocity.py.external.reads import live
+from velocity.py.external.stage import Stage, StagePool
 from velocity.py.mongodb.client import transactions
 from velocity.py.mongodb.definitions.definition import Definition
 from velocity.py.mongodb.definitions.dependencies import projection_for
 from velocity.py.mongodb.layout import encode_expiry
 from velocity.py.mongodb.reads.source import IDS_MAX, Source
 from velocity.py.records.index_info import IndexDefinition
-from velocity.py.storage.primitives import Change, Record
-from velocity.py.storage.reads import live
-from velocity.py.storage.stage import Stage, StagePool
 from velocity.py.values.clock import fixed_time
 
 

@@ -18,7 +18,7 @@ from typing import Any, NamedTuple
 
 from velocity._core.errors import VelocityError
 from velocity._core.loggers import child_logger
-from velocity.py.api.watch import Watch
+from velocity.py.api.reads.watch import Watch
 from velocity.py.records.change_event import ChangeEvent
 
 _log = child_logger("colonyos")

@@ -1,0 +1,1 @@
+"""Checks that reject or warn of calls that are probably mistakes."""

@@ -1,0 +1,1 @@
+"""Conversion between documents and numpy arrays, Arrow tables or DataFrames."""

@@ -1,0 +1,1 @@
+"""The definitions of collections: their indexes, types and consistency levels."""

@@ -1,0 +1,322 @@
+"""The functions that db.memoize returns. Each caches its results in a collection.
+
+On a miss, one caller computes the result. Concurrent callers with the same arguments wait for that
+computation and then look the result up again.
+
+In a named collection, the id of a result is the function's tag followed by the id of the arguments.
+Releases up to 0.3.0 stored results without a tag. Those are hits only while a single function is
+known to use the collection: the document `_OWNER` records it for other processes.
+"""
+
+from __future__ import annotations
+
+import functools
+import inspect
+import os
+import pickle
+import threading
+import weakref
+from collections.abc import Callable, Coroutine
+from concurrent.futures import Future
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, Generic, NamedTuple, ParamSpec, Protocol, TypeVar
+
+from velocity._core.codec import Codec
+from velocity._core.engine import WouldBlock, without_commit_wait
+from velocity._core.errors import (
+    ConfigError,
+    DuplicateKeyError,
+    MemoryLimitError,
+    SchemaError,
+    VelocityError,
+)
+from velocity._core.foreign import TimeToLive, plain
+from velocity.py.api.memoized import CacheInfo
+from velocity.py.api.memoized.identity import functions_of
+from velocity.py.api.memoized.ids import ids_of
+from velocity.py.api.memoized.models import result_binding, stored_result, warn_of_models
+from velocity.py.api.writes.attempts import ATTEMPTS_MAX
+from velocity.py.runtime.threads import native_lock
+
+if TYPE_CHECKING:
+    from velocity._core.document import Document
+    from velocity.py.api.database import VelocityDB
+
+P = ParamSpec("P")
+T = TypeVar("T")
+R = TypeVar("R", covariant=True)
+
+_RESULT = "result"  # the field that holds the result
+_DONE: Future[None] = Future()
+_DONE.set_result(None)
+_OWNER = "owner of untagged results"  # not a possible id of a result
+
+
+class Memoized(Protocol, Generic[P, R]):
+    """A function whose results are cached, as returned by `VelocityDB.memoize`."""
+
+    @property
+    def __wrapped__(self) -> Callable[P, R]: ...
+    def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R: ...
+    def __get__(self, instance: Any, owner: Any = None) -> Callable[..., R]: ...
+    def cache_info(self) -> CacheInfo:
+        """Return the cache statistics."""
+
+    def cache_clear(self) -> None:
+        """Delete all results in the function's collection, and reset the statistics."""
+
+
+class _Computation(NamedTuple):
+    owner: object  # the thread or task that computes the result
+    done: Future[None]
+    pid: int
+
+
+class _ResultCache:
+    """The cached results of one function."""
+
+    def __init__(
+        self,
+        db: VelocityDB,
+        function: Callable[..., Any],
+        ttl: TimeToLive | None,
+        collection: str | None,
+        key: Callable[..., Any] | None,
+        hint: Any,
+    ) -> None:
+        self.name = getattr(function, "__qualname__", type(function).__name__)
+        if getattr(function, "__module__", None) is not None:
+            self.name = f"{function.__module__}.{self.name}"
+        self.ttl = ttl
+        self.key = key
+        binding = None if hint is None else result_binding(_RESULT, hint, db._backend.default)
+        self.results = _collection_for(db, self.name, collection)
+        self.binding = binding and binding.for_collection(self.results)
+        self.prefix = ""
+        if collection is not None:
+            self.functions = functions_of(db, collection)
+            self.identity = self.functions.add(function)
+            self.prefix = f"{self.identity.tag}:"
+        self.hits = self.misses = 0
+        self.ended = 0  # computations that have ended
+        self.lock = native_lock()  # protects `pending` and the counters
+        self.pending: dict[str, _Computation] = {}
+
+    def ids_of(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[str]:
+        if self.key is not None:
+            args, kwargs = (self.key(*args, **kwargs),), {}
+        try:
+            return ids_of(args, kwargs)
+        except (pickle.PickleError, TypeError, AttributeError, ValueError, RecursionError) as error:
+            raise TypeError(
+                f"cannot build a cache key from the arguments of {self.name}: {error}. "
+                "Pass key= to memoize, with a function that returns a picklable key"
+            ) from error
+
+    def found(self, ids: list[str]) -> list[Any]:
+        """Return a list with the cached result, or an empty list on a miss."""
+        document = self.results.get(self.prefix + ids[0])
+        if document is None and self.prefix:
+            document = self._untagged(ids)
+        if document is None:
+            return []
+        try:
+            result = self._result(ids[0], document)
+        except SchemaError:  # it was stored for another type
+            return []
+        with self.lock:
+            self.hits += 1
+        return [result]
+
+    def _untagged(self, ids: list[str]) -> Document | None:
+        """Return the result that an earlier release stored, unless another function may own it."""
+        for id in ids:
+            document: Document | None = self.results.get(id)
+            if document is not None:
+                return document if self._claim_untagged() else None
+        return None
+
+    def _claim_untagged(self) -> bool:
+        """Record that this function uses the collection. Return whether no other is known to."""
+        tag = self.identity.tag if len(self.functions) == 1 else None
+        owner = self.results.get(_OWNER)
+        with suppress(VelocityError):  # a full database still has hits
+            if owner is None:
+                owner = self.results.setdefault(_OWNER, {"tag": tag})
+            if owner["tag"] not in (tag, None):
+                self.results.put(_OWNER, {"tag": None})
+        return tag is not None and (owner is None or owner["tag"] == tag)
+
+    def _result(self, id: str, fields: Any) -> Any:
+        if self.binding is None:
+            return fields[_RESULT]
+        return self.binding.read(self.results.name, id, 1, dict(fields)).result
+
+    def _fields(self, id: str, result: Any) -> Any:
+        if self.binding is not None:
+            return stored_result(self.binding, self.results.name, id, result)
+        fields = plain({_RESULT: result}, self.results._backend.default, self.results._native_types)
+        if fields[_RESULT] is not result:
+            warn_of_models(self.name, result)
+        return fields
+
+    def begin_computation(self, id: str, ended: int, owner: object) -> Future[None] | None:
+        """Start computing a result, or return a future to wait for before looking it up again.
+
+        If this returns None, the caller must compute the result and call end_computation. `ended`
+        is the value of self.ended before the lookup that missed.
+        """
+        with self.lock:
+            computation = self.pending.get(id)
+            if computation is not None and computation.pid != os.getpid():  # inherited across fork
+                computation = None
+            if computation is not None and computation.owner == owner:
+                raise RecursionError(f"{self.name} calls itself with the same arguments")
+            if computation is not None:
+                return computation.done
+            if self.ended != ended:
+                return _DONE
+            self.pending[id] = _Computation(owner, Future(), os.getpid())
+            self.misses += 1
+            return None
+
+    def count_miss(self) -> None:
+        """Count a call that computes its result unannounced, because its turn did not come."""
+        with self.lock:
+            self.misses += 1
+
+    def end_computation(self, id: str) -> None:
+        with self.lock:
+            done = self.pending.pop(id).done
+            self.ended += 1
+        done.set_result(None)
+
+    def store(self, id: str, result: Any) -> Any:
+        """Store a result. Return it as later calls will see it, without a read in stats()."""
+        try:
+            fields = self._fields(id, result)
+            self.results.put(self.prefix + id, fields, ttl=self.ttl)
+        except MemoryLimitError:
+            return result  # too large to cache
+        except SchemaError as error:
+            raise SchemaError(f"cannot cache the result of {self.name}: {error}") from None
+        codec = Codec(native_types=self.results._native_types)
+        return self._result(id, codec.decode(codec.encode(fields)))
+
+    def info(self) -> CacheInfo:
+        size = len(self.results)
+        if self.prefix and size and _OWNER in self.results:
+            size -= 1
+        with self.lock:
+            return CacheInfo(self.hits, self.misses, None, size)
+
+    def clear(self) -> None:
+        self.results.clear()
+        with self.lock:
+            self.hits = self.misses = 0
+
+
+def _collection_for(db: VelocityDB, name: str, collection: str | None) -> Any:
+    if collection is not None:
+        return db.create_collection(collection, if_not_exists=True)
+    if db.capabilities.writes_may_wait:
+        raise ConfigError(
+            f"memoize requires a collection name for {name}, because this database keeps the "
+            "results after the program exits. Pass collection='...'"
+        )
+    number = 1
+    while True:  # functions with the same name must not share results
+        try:
+            return db.create_collection(name if number == 1 else f"{name} {number}")
+        except DuplicateKeyError:
+            number += 1
+
+
+def _call(cache: _ResultCache, function: Callable[..., Any]) -> Callable[..., Any]:
+    @functools.wraps(function)
+    def call(*args: Any, **kwargs: Any) -> Any:
+        ids = cache.ids_of(args, kwargs)
+        id = ids[0]
+        for _ in range(ATTEMPTS_MAX):
+            ended = cache.ended
+            if found := cache.found(ids):
+                return found[0]
+            done = cache.begin_computation(id, ended, threading.get_ident())
+            if done is None:
+                break
+            done.result()
+        else:
+            cache.count_miss()
+            return cache.store(id, function(*args, **kwargs))
+        try:
+            return cache.store(id, function(*args, **kwargs))
+        finally:
+            cache.end_computation(id)
+
+    return call
+
+
+def _coroutine(
+    cache: _ResultCache, function: Callable[..., Any], may_wait: bool
+) -> Callable[..., Coroutine[Any, Any, Any]]:
+    import asyncio  # deferred: slow to import, and already loaded if there are coroutines
+
+    async def run(call: Callable[..., Any], *args: Any) -> Any:
+        if not may_wait and cache.results._backend.default is None:  # it may consume an iterator
+            with suppress(WouldBlock):
+                return without_commit_wait(call, *args)
+        return await asyncio.to_thread(call, *args)
+
+    @functools.wraps(function)
+    async def call(*args: Any, **kwargs: Any) -> Any:
+        ids = cache.ids_of(args, kwargs)
+        id = ids[0]
+        for _ in range(ATTEMPTS_MAX):
+            ended = cache.ended
+            if found := await run(cache.found, ids):
+                return found[0]
+            done = cache.begin_computation(id, ended, asyncio.current_task())
+            if done is None:
+                break
+            # Shielded, so that cancelling one waiter does not cancel the shared future.
+            await asyncio.shield(asyncio.wrap_future(done))
+        else:
+            cache.count_miss()
+            return await run(cache.store, id, await function(*args, **kwargs))
+        try:
+            return await run(cache.store, id, await function(*args, **kwargs))
+        finally:
+            cache.end_computation(id)
+
+    return call
+
+
+def memoized(
+    db: VelocityDB,
+    function: Any,
+    ttl: TimeToLive | None,
+    collection: str | None,
+    key: Callable[..., Any] | None,
+    hint: Any,
+) -> Any:
+    if not callable(function) or isinstance(function, type):
+        raise TypeError(f"memoize requires a function, got {function!r:.80}")
+    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+        raise TypeError(f"cannot memoize the generator {function!r}. Return a list instead")
+    cache = _ResultCache(db, function, ttl, collection, key, hint)
+    call: Any
+    if inspect.iscoroutinefunction(function):
+        is_traced = db._tracer is not None  # an attempt that is declined would leave a second span
+        call = _coroutine(cache, function, db.capabilities.writes_may_wait or is_traced)
+    else:
+        call = _call(cache, function)
+    call.cache_info, call.cache_clear = cache.info, cache.clear
+    if collection is None:
+        weakref.finalize(call, _drop_results, db, cache.results.name).atexit = False
+    return call
+
+
+def _drop_results(db: VelocityDB, name: str) -> None:
+    """Drop the private collection of a function that has been garbage collected."""
+    with suppress(VelocityError):
+        db.drop_collection(name)

@@ -1,0 +1,1 @@
+"""Cursors, scans, pipelines, snapshots and change streams, on any Backend."""

@@ -1,0 +1,1 @@
+"""Transactions and atomic batches, on any Backend."""

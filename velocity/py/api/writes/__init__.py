@@ -1,0 +1,1 @@
+"""Writes that consist of several primitives of a Backend."""

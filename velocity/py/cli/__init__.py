@@ -1,5 +1,0 @@
-"""The `velocity` command."""
-
-from velocity.py.cli.program import main
-
-__all__ = ["main"]

@@ -1,0 +1,1 @@
+"""The tools built on the database. The database imports none of them statically."""

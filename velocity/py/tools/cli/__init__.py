@@ -1,0 +1,5 @@
+"""The `velocity` command."""
+
+from velocity.py.tools.cli.program import main
+
+__all__ = ["main"]

@@ -1,0 +1,145 @@
+"""The endpoints that query a collection, within limits of time and size.
+
+The pages of a query have one order, which writes to other documents do not change. Sorting by the
+id last does that for any query, but no index provides such a sort, so each page reads all matches.
+An index that is read in order is stable too, because its entries with equal keys have a fixed
+order, and it stops at the end of the page.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable
+from contextlib import suppress
+from typing import Any
+
+from velocity._core.document import Document
+from velocity._core.errors import MemoryLimitError
+from velocity._core.limits import Limits
+from velocity.py.api.collection import Collection
+from velocity.py.config.access import Role
+from velocity.py.language.id_field import ID
+from velocity.py.platform.cgroup import budget
+from velocity.py.tools.console.descriptions import with_metadata
+from velocity.py.tools.console.hints import hints
+from velocity.py.tools.console.http import JSON, Request, Response, json_response
+from velocity.py.tools.console.subject import Access
+from velocity.py.tools.formats.json_arguments import document_wrappers, load_object, query_wrappers
+from velocity.py.tools.formats.json_text import Wrappers, dump_json, from_plain
+
+DOCUMENTS_MAX = 200  # per response
+BYTES_MAX = 4 << 20  # per response; the first document is sent whatever its size
+SECONDS_MAX = 10.0  # per query
+MEMORY_MAX = 256 << 20  # bytes per sort or result
+LARGE_DOCUMENTS = 8  # this many fit in that memory, whatever their size
+
+Plan = dict[str, Any]
+
+SORTED_MAX = 5_000  # index entries that are cheap to sort for each page
+
+
+def _query(request: Request) -> tuple[Collection, dict[str, Any]]:
+    name = request.parameters.get("collection", "")
+    request.permissions.require(request.path, Role.READ_ONLY, name)
+    collection = request.db.collection(name)
+    filter = load_object(request.parameters.get("filter", "") or "{}", "the filter")
+    return collection, from_plain(filter, query_wrappers(collection.native_types))
+
+
+def _limits(request: Request) -> Limits:
+    """The database's own limits apply if they are lower."""
+    config = request.db.config
+    return Limits(
+        min(config.query_timeout or SECONDS_MAX, SECONDS_MAX),
+        memory=min(int(config.query_memory or budget(MEMORY_MAX, 16)), MEMORY_MAX),
+        remedy="Narrow the filter, or add an index",
+    )
+
+
+def count(request: Request) -> Response:
+    collection, filter = _query(request)
+    return json_response({"count": _limits(request).run(collection.count, filter)})
+
+
+def documents(request: Request) -> Response:
+    """List the documents that match a filter, with the query plan."""
+    collection, filter = _query(request)
+    sort = [each.strip() for each in request.parameters.get("sort", "").split(",") if each.strip()]
+    limit, offset = min(request.integer("limit", 50), DOCUMENTS_MAX), request.integer("offset", 0)
+    sort, plan = _planned(request, collection, filter, sort, limit + 1, offset)
+    began = time.perf_counter()
+    query = filter, sort, limit, offset
+    texts, more = _limits(request).run(_page, request.subject.access, collection, *query)
+    metadata = {"more": more, "seconds": time.perf_counter() - began, "plan": plan, "sort": sort}
+    metadata["hints"] = _limits(request).run(hints, collection, filter, sort)
+    body = f'{{"documents": [{", ".join(texts)}], {dump_json(metadata)[1:]}\n'
+    return Response(200, JSON, body.encode())
+
+
+def _planned(
+    request: Request, collection: Collection, filter: Any, sort: list[str], limit: int, offset: int
+) -> tuple[list[str], Plan | None]:
+    """Return a sort that keeps the pages stable, and the plan of the query with that sort."""
+
+    def explain(sort: list[str], limit: int, offset: int) -> Plan | None:
+        if request.db.capabilities.explain:
+            with suppress(MemoryLimitError):  # the page is then loaded in parts
+                plan: Plan = _limits(request).run(collection.explain, filter, sort, limit, offset)
+                return plan
+        return None
+
+    if (filter or sort) and request.subject.access is Access.STORAGE:
+        plan = explain(sort, limit, offset)
+        if plan is not None and "mongodb" in plan:  # it breaks ties in the order of an index
+            return sort, plan
+    elif filter or sort:
+        probe = explain(sort, 0, 0)  # reads no documents
+        if probe is not None and _follows_index(probe):
+            plan = explain(sort, limit, offset)
+            if plan is None or _follows_index(plan):
+                return sort, plan
+    return _with_id(sort), explain(_with_id(sort), limit, offset)
+
+
+def _page(
+    access: Access, collection: Collection, filter: Any, sort: Any, limit: int, offset: int
+) -> tuple[list[str], bool]:
+    """Return documents as JSON, and whether more follow."""
+    taken = document_wrappers(collection.native_types)
+    if access in (Access.CLIENT, Access.STORAGE):  # a cursor transfers little more than is used
+        with collection.cursor(filter, sort, limit + 1, offset) as found:
+            return _texts(found, limit, taken)
+    try:
+        return _texts(collection.find(filter, sort, limit + 1, offset), limit, taken)
+    except MemoryLimitError:
+        if limit <= LARGE_DOCUMENTS:
+            raise
+    return _page(access, collection, filter, sort, LARGE_DOCUMENTS, offset)
+
+
+def _texts(found: Iterable[Document], limit: int, taken: Wrappers) -> tuple[list[str], bool]:
+    texts: list[str] = []
+    size = 0
+    for document in found:
+        if len(texts) == limit or size > BYTES_MAX:
+            return texts, True
+        texts.append(dump_json(with_metadata(document), taken=taken))
+        size += len(texts[-1])
+    return texts, False
+
+
+def _with_id(sort: list[str]) -> list[str]:
+    """Return the sort with the id as its tiebreaker."""
+    return sort if ID in sort or f"-{ID}" in sort else [*sort, ID]
+
+
+def _follows_index(plan: Plan) -> bool:
+    """Return whether a query with this plan returns its documents in the order of an index.
+
+    Writes can change the planner's choice among several indexes, so their order is used only where
+    sorting is expensive.
+    """
+    if plan["plan"] != "index" or plan["order"] == "sort":
+        return False
+    entries = [each["entries"] for each in plan["candidates"] if each["plan"] == "index"]
+    return len(entries) == 1 or min(entries) > SORTED_MAX

@@ -1,0 +1,43 @@
+"""Gives the copy of a collection the definition of its source."""
+
+from __future__ import annotations
+
+from velocity._core.errors import SchemaError, UniqueError
+from velocity.py.api.collection import Collection
+from velocity.py.api.definitions.definition import Definition
+from velocity.py.api.queue.adoption import enable_rules
+from velocity.py.tools.copying.options import Options
+from velocity.py.tools.copying.placement import belongs_on_one_shard
+
+
+def definition_of_copy(source: Collection, options: Options) -> Definition:
+    """Return the definition that the copy of a collection must have."""
+    own = Definition.of(source)
+    is_single = source.name in options.unsharded or belongs_on_one_shard(source.name, own)
+    sharded = own.sharded and not is_single
+    return own._replace(level=options.consistency or own.level, sharded=sharded)
+
+
+def redefine(target: Collection, desired: Definition) -> None:
+    """Change a collection's schema and indexes, and protect a queue's rules from older releases.
+
+    Raises SchemaError or UniqueError if its documents violate them. In that case it is left
+    without the obsolete ones, so that it accepts all documents of the source.
+    """
+    current = Definition.of(target)
+    present = current.own_indexes
+    if current.sharded and not desired.sharded:
+        target._backend.mark_unsharded(target)
+    for index in present.keys() - desired.own_indexes.keys():
+        target.drop_index(index.name)
+    if current.schema != desired.schema:
+        try:
+            target.evolve(desired.schema)
+        except (SchemaError, UniqueError):
+            target.evolve(None)
+            raise
+    for index, info in desired.own_indexes.items():
+        if index not in present:
+            target.create_index(list(info.fields), info.unique, info.where, info.name)
+    if desired.has_queue_rules:
+        enable_rules(target, keys=False)

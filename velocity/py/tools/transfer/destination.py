@@ -1,0 +1,191 @@
+"""Receives the documents of an import while they are read."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, suppress
+from functools import partial
+
+from velocity._core.errors import PermissionDeniedError
+from velocity.py.api.collection import Collection
+from velocity.py.api.database import VelocityDB
+from velocity.py.api.queue.catalog import LOCKS
+from velocity.py.records.enums import Consistency
+from velocity.py.tools.formats.errors import InputError
+from velocity.py.tools.transfer.generated_ids import IdGenerator
+from velocity.py.tools.transfer.queue_import import ImportedQueues, raise_fence
+from velocity.py.tools.transfer.queue_rows import restored
+from velocity.py.tools.transfer.settings import Settings
+from velocity.py.tools.transfer.storing import Store
+from velocity.py.tools.transfer.summary import InputDocument, Position, Summary
+from velocity.py.tools.transfer.target import Define, Target
+
+BATCH = 1000  # documents per write
+BATCH_BYTES = 2 << 20  # a write also ends at this size, well below the limit of a Raft log entry
+OUT_OF_MEMORY = "out of memory: a document is too large for the memory that is available"
+
+
+class Destination(Store):
+    """Collects documents in batches, and stores them in a database.
+
+    Attributes:
+        expected: The collections with native types that the input announces and the target lacks.
+        described: The collections whose indexes the input lists, which settles if they are queues.
+    """
+
+    def __init__(
+        self,
+        settings: Settings,
+        target: Target,
+        db: VelocityDB,
+        summary: Summary,
+        ids: IdGenerator | None,
+    ) -> None:
+        super().__init__(settings, target, db, summary)
+        self._batch: list[InputDocument] = []
+        self._size, self._ids = 0, ids
+        self._native_types: dict[str, bool] = {}
+        self.expected: list[str] = []
+        self.described: set[str] = set()
+
+    def add(self, documents: list[InputDocument], size: int) -> None:
+        """Add documents that have about `size` bytes each, and store every full batch."""
+        at = 0
+        while at < len(documents):
+            fitting = min(BATCH - len(self._batch), (BATCH_BYTES - self._size) // size + 1)
+            part = documents[at : at + fitting]
+            self._batch += part
+            self._size += size * len(part)
+            at += fitting
+            if len(self._batch) == BATCH or self._size >= BATCH_BYTES:
+                self.flush()
+
+    def flush(self) -> None:
+        batch, self._batch, self._size = self._batch, [], 0
+        if not batch:
+            return
+        if self._ids:
+            batch = self._ids.assigned(batch)
+        if self._settings.is_plain:
+            batch = [self._restored(each) if "state" in each.fields else each for each in batch]
+        self.store(batch)
+
+    def _restored(self, row: InputDocument) -> InputDocument:
+        try:
+            return restored(row, self.has_native_types(row.collection))
+        except InputError as error:  # a decimal that the collection cannot hold
+            raise InputError(f"{row.position}: {error}") from None
+
+    def is_new(self, name: str) -> bool:
+        """Return whether neither the target nor an earlier document has settled its types."""
+        is_settled = name in self._native_types or self._find(name) is not None
+        return name in self.expected or not is_settled
+
+    def expect_native_types(self, name: str) -> None:
+        """Announce a new collection. It is created with its documents, which may be jobs."""
+        self._native_types[name] = True
+        self.expected.append(name)
+
+    def define(self, name: str, define: Define) -> None:
+        self._target.define(name, define)
+
+    def reject(self, position: Position, error: Exception) -> None:
+        self.flush()
+        super().reject(position, error)
+
+    def has_native_types(self, name: str) -> bool:
+        if name not in self._native_types:
+            found = self._find(name)
+            self._native_types[name] = (self._target if found is None else found).native_types
+        return self._native_types[name]
+
+    def _find(self, name: str) -> Collection | None:
+        return self._target.find(name)
+
+
+class _Writer(Destination):
+    def __init__(
+        self,
+        settings: Settings,
+        target: Target,
+        summary: Summary,
+        ids: IdGenerator | None,
+        show: Callable[[int], None],
+    ) -> None:
+        super().__init__(settings, target, target.open(), summary, ids)
+        self._show = show
+        self._queues = ImportedQueues(self._db)
+
+    def collection(self, name: str) -> Collection:
+        if (found := self._find(name)) is not None:
+            return found
+        is_queue = name in self._queues
+        create = partial(
+            VelocityDB.create_collection,
+            name=name,
+            consistency=Consistency.STRONG if is_queue else None,
+            if_not_exists=True,
+            shard=self._target.shard and not is_queue,
+            native_types=self.has_native_types(name),
+        )
+        self.define(name, create)
+        return self._db.collection(name)
+
+    def store(self, batch: list[InputDocument]) -> None:
+        self._queues.notice(batch)
+        super().store(batch)
+        self._show(self.summary.documents)
+
+    def _write(
+        self,
+        handles: Mapping[str, Collection],
+        batch: list[InputDocument],
+        existing: dict[tuple[str, str], int],
+    ) -> None:
+        """Store a batch, but keep the locks that exist: another process may hold them."""
+        self._queues.prepare(handles, batch)
+        kept = {id for name, id in existing if name == LOCKS}
+        locks = [each for each in batch if each.id in kept and each.collection == LOCKS]
+        for lock in locks:
+            raise_fence(handles[LOCKS], lock)
+        others = [each for each in batch if each.id not in kept or each.collection != LOCKS]
+        super()._write(handles, others, existing)
+        self.summary.skipped_existing += len(locks)
+
+    def finish(self) -> None:
+        """Store the last batch, and complete the collections."""
+        self.flush()
+        for name in self.expected:
+            self.collection(name)
+        self._queues.finish(self.described)
+
+
+@contextmanager
+def writing(
+    settings: Settings,
+    target: Target,
+    summary: Summary,
+    ids: IdGenerator | None,
+    total: int | None,
+) -> Iterator[Destination]:
+    """Write to the target, and report how to resume if that fails."""
+    db = target.open()
+    if ids:
+        ids.save_seed()
+    progress = target.progress("import", total)
+    writer = _Writer(settings, target, summary, ids, progress.show)
+    try:
+        yield writer
+        writer.finish()
+    except InputError:
+        raise
+    except MemoryError:
+        raise InputError(f"{OUT_OF_MEMORY} {writer.resume_hint('Resume')}") from None
+    except BaseException as error:  # a full disk, a lost majority, Ctrl-C
+        target.stopped(error, writer.resume_hint("Resume"))
+        raise
+    progress.end(summary.documents)
+    if ids:
+        with suppress(PermissionDeniedError):  # it requires the admin role
+            db.flush()
+        ids.done()

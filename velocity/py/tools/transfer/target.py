@@ -1,0 +1,47 @@
+"""The database that an import writes to."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Protocol
+
+from velocity.py.api.collection import Collection
+from velocity.py.api.database import VelocityDB
+from velocity.py.tools.transfer.progress import Progress
+
+Define = Callable[[VelocityDB], object]  # creates a collection
+
+
+class Target(Protocol):
+    """A database that may not exist yet.
+
+    Attributes:
+        native_types: Whether new collections get native types.
+        shard: Whether new collections may be sharded.
+    """
+
+    native_types: bool
+    shard: bool
+
+    def find(self, name: str) -> Collection | None:
+        """Return an existing collection, without creating anything."""
+
+    def open(self) -> VelocityDB:
+        """Return the database, and create it if necessary."""
+
+    def define(self, name: str, define: Define) -> None:
+        """Run a function that may create the collection `name`."""
+
+    def seed_directory(self) -> str | None:
+        """Return the directory for the seed of generated ids, if there is one."""
+
+    def progress(self, label: str, total: int | None) -> Progress: ...
+
+    def skipped(self, error: str) -> None:
+        """Report an invalid document at once, since a pipe may never end."""
+
+    def warn(self, note: str) -> None:
+        """Show a note of the report to a caller that may not read it."""
+
+    def stopped(self, error: BaseException, hint: str) -> None:
+        """Report how to resume after an error that is not the file's."""

@@ -1,0 +1,169 @@
+"""Tries the documents of an import on a scratch database, before the first real write."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any
+
+from velocity._core.plurals import counted
+from velocity.py.api.collection import Collection
+from velocity.py.api.database import VelocityDB
+from velocity.py.api.writes.dry_run import validate_ops
+from velocity.py.records.index_info import IndexInfo
+from velocity.py.tools.formats.errors import InputError
+from velocity.py.tools.formats.spelling import option
+from velocity.py.tools.transfer.destination import Destination
+from velocity.py.tools.transfer.generated_ids import IdGenerator
+from velocity.py.tools.transfer.settings import Settings
+from velocity.py.tools.transfer.spool import Spool
+from velocity.py.tools.transfer.storing import operations, stamps
+from velocity.py.tools.transfer.summary import ERRORS_SHOWN, OWN, InputDocument, Position, Summary
+from velocity.py.tools.transfer.target import Define, Target
+
+
+class Validation(Destination):
+    """Passes the valid documents to a spool.
+
+    The scratch database has the target's schemas and indexes. Documents are written to it only if
+    these may reject them, or if their ids matter, as for the counts of a dry run.
+
+    Attributes:
+        definitions: The collections to create before the documents are stored.
+        indexes: Likewise, the indexes.
+    """
+
+    def __init__(
+        self,
+        settings: Settings,
+        target: Target,
+        scratch: VelocityDB,
+        summary: Summary,
+        ids: IdGenerator | None,
+        spool: Spool,
+    ) -> None:
+        super().__init__(settings, target, scratch, summary, ids)
+        self._spool = spool
+        self._originals: dict[str, Collection | None] = {}
+        self.definitions: list[tuple[str, Define]] = []
+        self.indexes: list[tuple[str, Callable[[Collection], object]]] = []
+
+    def define(self, name: str, define: Define) -> None:
+        self.flush()
+        self._copy_definition(name)
+        define(self._db)
+        self.definitions.append((name, define))
+
+    def expect_native_types(self, name: str) -> None:
+        super().expect_native_types(name)
+        self.collection(name)  # rejects an invalid name
+
+    def define_index(self, name: str, create: Callable[[Collection], object]) -> None:
+        create(self.collection(name))
+        self.indexes.append((name, create))
+
+    def reject(self, position: Position, error: Exception) -> None:
+        """Count an invalid document. Even if it stops the import, some more are searched."""
+        self.flush()
+        self._count_error(position, error)
+        if self.summary.invalid > ERRORS_SHOWN:
+            self.finish()
+
+    def finish(self) -> None:
+        """Raise InputError if an invalid document stops the import."""
+        self.flush()
+        count = self.summary.invalid
+        if count and self._settings.on_error == "stop":
+            found = counted(min(count, ERRORS_SHOWN), "errors")
+            more = "more than " if count > ERRORS_SHOWN else ""
+            raise InputError(
+                f"{self.summary.errors[0]} (0 documents imported). Found {more}{found}. "
+                f"Fix the input, or use {option('on_error', 'skip')}"
+            )
+
+    def _copy_definition(self, name: str) -> None:
+        if name in self._originals:
+            return
+        original = self._target.find(name)
+        if original is not None:
+            copy = self._db.create_collection(
+                name,
+                original.schema,
+                consistency=original.consistency,
+                native_types=original.native_types,
+            )
+            declared = {index.name for index in copy.indexes}
+            for index in original.indexes:
+                if index.name not in declared:
+                    copy.create_index(list(index.fields), index.unique, index.where, index.name)
+        self._originals[name] = original
+
+    def collection(self, name: str) -> Collection:
+        self._copy_definition(name)
+        if name not in self._db:
+            self._db.create_collection(name, native_types=self.has_native_types(name))
+        return self._db.collection(name)
+
+    def _find(self, name: str) -> Collection | None:
+        self._copy_definition(name)
+        return self._db.collection(name) if name in self._db else None
+
+    def _existing(
+        self, handles: Mapping[str, Collection], batch: list[InputDocument]
+    ) -> dict[tuple[str, str], int]:
+        originals = {name: each for name in handles if (each := self._originals[name]) is not None}
+        return dict.fromkeys(stamps(originals, batch), 0) | dict.fromkeys(
+            stamps(handles, batch), OWN
+        )
+
+    def _apply(self, handles: Mapping[str, Collection], batch: list[InputDocument]) -> None:
+        # A compound index rejects a document with two lists.
+        indexes = [(name, index) for name, each in handles.items() for index in each.indexes]
+        is_kept = any(index.unique or len(index.fields) > 1 for _, index in indexes)
+        is_kept |= any(each.schema is not None for each in handles.values())
+        if is_kept or self._settings.dry_run or self._settings.insert_only:
+            self._apply_among_rivals(handles, batch, [each for each in indexes if each[1].unique])
+        else:
+            validate_ops(self._db._backend, *operations(handles, batch))
+        if not self._settings.dry_run:
+            self._spool.add(batch)
+
+    def _apply_among_rivals(
+        self,
+        handles: Mapping[str, Collection],
+        batch: list[InputDocument],
+        unique: list[tuple[str, IndexInfo]],
+    ) -> None:
+        """Apply a batch while the target's documents that share its unique keys are present."""
+        is_counted = self._settings.dry_run or self._settings.insert_only
+        existing = self._existing(handles, batch) if is_counted else {}
+        rivals = {}
+        for name, index in unique:
+            if (original := self._originals[name]) is not None:
+                documents = [each.fields for each in batch if each.collection == name]
+                for rival in original.find(_sharing_keys(index, documents)):
+                    if rival.id not in handles[name]:
+                        handles[name].put(rival.id, rival.fields)
+                        rivals[name, rival.id] = handles[name][rival.id].version
+        try:
+            self._write(handles, batch, existing)
+        finally:
+            for (name, id), version in rivals.items():
+                if (kept := handles[name].get(id)) is not None and kept.version == version:
+                    handles[name].delete(id)
+
+
+def _sharing_keys(index: IndexInfo, documents: list[dict[str, Any]]) -> dict[str, Any]:
+    """Return a filter for at least the documents that have the same keys in an index."""
+    paths = [field.removeprefix("-") for field in index.fields]
+    keys = {path: {"$in": list(_values_at(documents, path.split(".")))} for path in paths}
+    return {"$and": [keys, index.where]} if index.where else keys
+
+
+def _values_at(value: Any, path: list[str]) -> Iterator[Any]:
+    if isinstance(value, list) and value:
+        for item in value:
+            yield from _values_at(item, path)
+    elif path:
+        yield from _values_at(value.get(path[0]) if isinstance(value, dict) else None, path[1:])
+    else:
+        yield value
