@@ -111,6 +111,7 @@ nav:
           - guides/asyncio.md
           - guides/multiple-processes.md
           - guides/change-streams.md
+          - guides/consistency.md
       - Applications:
           - guides/job-queue.md
           - guides/workers.md
@@ -184,7 +185,9 @@ nav:
       - reference/clustering.md
       - reference/mongodb.md
       - reference/storage-backends.md
+      - reference/timeouts.md
       - reference/errors.md
+      - reference/known-issues.md
       - reference/cli.md
       - reference/web-console.md
       - reference/shell.md

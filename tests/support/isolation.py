@@ -18,7 +18,7 @@ from velocity import BatchOperation
 def table() -> dict[str, dict[str, str]]:
     """Return the text of each cell, by deployment and column."""
     page = (ROOT / "docs/reference/concurrency.md").read_text(encoding="utf-8")
-    section = page.partition("\n## Isolation by deployment\n")[2].partition("\n## ")[0]
+    section = page.partition("\n### Isolation by deployment\n")[2].partition("\n## ")[0]
     lines = [line.strip("| ") for line in section.splitlines() if line.startswith("|")]
     (_, *columns), _, *rows = (line.split(" | ") for line in lines)
     return {name: dict(zip(columns, cells, strict=True)) for name, *cells in rows}
