@@ -193,7 +193,7 @@ class ReplicatedCollection(RpcCollection):
 
 
 class ReplicatedBackend(RpcBackend):
-    """The part of NodeBackend for quorum and strong collections."""
+    """The part of ConsistencyRouter for quorum and strong collections."""
 
     capabilities = Capabilities(native_types=True)
     admin = Admin()  # NodeBackend has the one for all parts

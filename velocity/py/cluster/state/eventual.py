@@ -110,7 +110,7 @@ class EventualCollection(EmbeddedCollection):
 
 
 class EventualBackend(EmbeddedBackend):
-    """The part of NodeBackend for eventual collections. Each deletion leaves a tombstone, and
+    """The part of the router for eventual collections. Each deletion leaves a tombstone, and
     schemas and indexes are changed through the Raft log."""
 
     alone = False  # whether there is no other node
