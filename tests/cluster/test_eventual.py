@@ -15,7 +15,7 @@ from support.pauses import paused
 from support.waiting import DEADLINE, eventually, join, repeat_until
 from velocity import BatchOperation, ConsistencyError
 from velocity.py.api.methods import MERGE
-from velocity.py.cluster.node import node
+from velocity.py.cluster.node import retention
 from velocity.py.cluster.node.sender import Sender
 from velocity.py.cluster.raft import entries
 from velocity.py.cluster.raft.members import Members
@@ -117,7 +117,7 @@ def test_replication_continues_after_the_change_feed_overflows(tmp_path):
 
 
 def test_node_converges_after_a_long_outage(tmp_path, monkeypatch):
-    monkeypatch.setattr(node, "RETAINED_ENTRIES", 5)
+    monkeypatch.setattr(retention, "RETAINED_ENTRIES", 5)
     with Cluster(tmp_path) as cluster:
         one = cluster.nodes["n1"]
         logs = one.create_collection("logs", consistency="eventual")

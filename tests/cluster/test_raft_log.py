@@ -8,7 +8,7 @@ from support.cluster.clusters import Cluster
 from support.waiting import eventually
 from velocity.py.cluster.node import (
     log_store,
-    node,
+    retention,
 )
 from velocity.py.cluster.raft.log import RaftLog
 from velocity.py.cluster.raft.members import Members
@@ -53,7 +53,7 @@ def test_log_store_matches_its_model(tmp_path, monkeypatch):
 
 
 def test_large_entries_are_compacted(tmp_path, monkeypatch):
-    monkeypatch.setattr(node, "RETAINED_BYTES", 100_000)
+    monkeypatch.setattr(retention, "RETAINED_BYTES", 100_000)
     with Cluster(tmp_path, 1) as cluster:
         files = cluster.nodes["n1"].create_collection("files", consistency="strong")
         for n in range(30):

@@ -13,7 +13,7 @@ from support.cluster.replacing import check, counted
 from support.pauses import paused_raft
 from support.waiting import DEADLINE, eventually, join, wait_until_closed
 from velocity import ClusterConfig
-from velocity.py.cluster.node import node
+from velocity.py.cluster.node import retention
 from velocity.py.cluster.replicated import ReplicatedCollection
 from velocity.py.server import serving
 
@@ -146,7 +146,7 @@ def test_each_job_is_claimed_once(cluster):
 
 @pytest.mark.slow
 def test_lagging_node_catches_up_from_a_snapshot(tmp_path, monkeypatch):
-    monkeypatch.setattr(node, "RETAINED_ENTRIES", 20)
+    monkeypatch.setattr(retention, "RETAINED_ENTRIES", 20)
     with Cluster(tmp_path) as cluster:
         away = next(name for name, db in cluster.nodes.items() if db.cluster.leader() != name)
         cluster.stop(away)

@@ -40,6 +40,7 @@ def test_a_storage_backend_can_load_its_pickles_of_an_earlier_release(name):
         ("storage.primitives", "Change"),
         ("storage.primitives", "Record"),
         ("api.memoized", "CacheInfo"),
+        ("cluster.node.node", "NodeFailedError"),
     ],
 )
 def test_a_new_process_loads_the_pickles_of_a_class_that_has_moved(module, name):

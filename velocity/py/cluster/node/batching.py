@@ -16,7 +16,8 @@ from velocity._core.waiting import steady_clock
 from velocity.py.api.methods import METHODS
 from velocity.py.cluster.node import sizes
 from velocity.py.cluster.node.admission import admit_at_once
-from velocity.py.cluster.node.node import CALL_MAX, Node
+from velocity.py.cluster.node.calls import CALL_MAX
+from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.node.readers import ServedRead
 from velocity.py.cluster.node.replies import ClientRequest, encode_reply
 from velocity.py.cluster.state.replica import Failure, Reply, is_merge

@@ -23,7 +23,7 @@ STEPS_MAX = 3  # that a thread makes in a row, before it leaves new work to the 
 
 
 class Driver(ABC):
-    """The base class of Node."""
+    """The root of the base classes of Node."""
 
     _consensus: Consensus
 

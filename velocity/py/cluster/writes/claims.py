@@ -13,7 +13,7 @@ from velocity._core.errors import ConflictError
 from velocity._core.waiting import steady_clock
 from velocity.py.api.collection import Collection
 from velocity.py.cluster.node.admission import admitted
-from velocity.py.cluster.node.node import CALL_MAX
+from velocity.py.cluster.node.calls import CALL_MAX
 from velocity.py.cluster.node.sizes import stored_size
 from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.state.closed import is_deterministic_filter, is_deterministic_update

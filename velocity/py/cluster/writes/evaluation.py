@@ -23,7 +23,7 @@ from velocity.py.api.writes import filtered_writes
 from velocity.py.api.writes.dry_run import validate_ops
 from velocity.py.cluster.node import sizes
 from velocity.py.cluster.node.admission import admitted
-from velocity.py.cluster.node.node import CALL_MAX
+from velocity.py.cluster.node.calls import CALL_MAX
 from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.raft.members import APPLIED, REPLICA_META
 from velocity.py.cluster.state.claims import key_of

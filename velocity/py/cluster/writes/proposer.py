@@ -15,7 +15,8 @@ from velocity.py.api.backend import Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Method
 from velocity.py.cluster.node.admission import admitted
-from velocity.py.cluster.node.node import CALL_MAX, Node
+from velocity.py.cluster.node.calls import CALL_MAX
+from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.raft.capabilities import Capability
 from velocity.py.cluster.raft.settings import in_effect

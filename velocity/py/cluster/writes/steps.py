@@ -14,7 +14,7 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import METHODS
 from velocity.py.api.writes.attempts import Attempts
 from velocity.py.cluster.node.admission import admit, admitted
-from velocity.py.cluster.node.node import CALL_MAX
+from velocity.py.cluster.node.calls import CALL_MAX
 from velocity.py.cluster.node.proposals import EXPIRE
 from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.state.steps import (
