@@ -23,21 +23,12 @@ from support.manual import ROOT
 from velocity.py.runtime.aliases import ALIASES
 
 MODULES = ("velocity", "velocity.aio", "velocity.backend", "velocity.colonyos")
-# Classes that are not exported, but that public methods return.
-RETURNED = (
-    "velocity.py.aio.cluster.AsyncCluster",
-    "velocity.py.api.cluster.Cluster",
-    "velocity.py.api.memoized.CacheInfo",
-    "velocity.py.api.memoized.functions.Memoized",
-    "velocity.py.monitoring.metrics.Metrics",
-    "velocity.py.server.serving.Server",
-)
 PUBLIC = [
     *(f"{module}.{name}" for module in MODULES for name in importlib.import_module(module).__all__),
-    *RETURNED,
+    *api_pages.RETURNED,
 ]
 REFERENCE = "\n".join(page.read_text(encoding="utf-8") for page in api_pages.PAGES)
-ENTRIES = api_pages.ENTRY.findall(REFERENCE)
+ENTRIES = [api_pages.path_of(label) for label in api_pages.ENTRY.findall(REFERENCE)]
 
 
 def surface(path: str) -> Iterator[tuple[str, Definition | None]]:
@@ -125,6 +116,10 @@ def test_reference_covers_every_public_name():
 
 def test_reference_has_only_public_names_once_each():
     assert [path for path in ENTRIES if path not in PUBLIC or ENTRIES.count(path) > 1] == []
+
+
+def test_reference_names_no_module_that_may_move():
+    assert re.findall(r"velocity\.(?:py|_core)\b[\w.]*", REFERENCE) == []
 
 
 @pytest.mark.parametrize("page", api_pages.PAGES, ids=lambda page: page.stem)

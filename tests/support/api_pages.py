@@ -1,6 +1,7 @@
 """Updates the lists of the API reference: `PYTHONPATH=tests python -m support.api_pages`.
 
-To add a name, write the line "- [`velocity.NAME`]()" on a page first.
+To add a name, write the line "- [`velocity.NAME`]()" on a page first. For a class of RETURNED, write
+"- The [`NAME`]()".
 """
 
 from __future__ import annotations
@@ -11,29 +12,61 @@ import pkgutil
 import re
 from pathlib import Path
 
+import velocity
 from support.definitions import members, resolve
 from support.manual import ROOT
 
-PAGES = [*sorted(ROOT.glob("docs/reference/api/*.md")), ROOT / "docs/colonyos/api.md"]
-ENTRY = re.compile(r"^- \[`(velocity\.[\w.]+)`\].*(?:\n  .*)*", re.MULTILINE)
+PAGES = [
+    *sorted(ROOT.glob("docs/reference/api/*.md")),
+    ROOT / "docs/reference/other-forms.md",
+    ROOT / "docs/colonyos/api.md",
+]
+ENTRY = re.compile(r"^- (?:The )?\[`([\w.]+)`\].*(?:\n  .*)*", re.MULTILINE)
+# Classes that are not exported, and the calls that return them. The pages omit their modules.
+RETURNED = {
+    "velocity.py.aio.cluster.AsyncCluster": "db.cluster",
+    "velocity.py.api.cluster.Cluster": "db.cluster",
+    "velocity.py.api.memoized.CacheInfo": "cache_info",
+    "velocity.py.api.memoized.functions.Memoized": "db.memoize",
+    "velocity.py.monitoring.metrics.Metrics": "db.metrics",
+    "velocity.py.server.serving.Server": "velocity.serve",
+}
+# The members that only other-forms.md names.
+OTHER_FORMS = {
+    "velocity.Collection": {"level"},
+    "velocity.Config": {"engine_settings"},
+    "velocity.Consistency": {"level", "of_level"},
+    "velocity.VelocityDB": {"query", "transact", *members(velocity.Collection)},
+}
 # Pages whose classes repeat the methods of other classes, or are described on another page.
-NAMES_ONLY = {"api", "asyncio", "backend", "exceptions", "typed-collections"}
+NAMES_ONLY = {"api", "asyncio", "backend", "exceptions", "other-forms", "typed-collections"}
+
+
+def path_of(label: str) -> str:
+    """Return the import path of the name that an entry shows."""
+    return next((path for path in RETURNED if path.endswith(f".{label}")), label)
 
 
 def entry(path: str, page: Path) -> str:
     """Return a list item: the name with a link to its source, its summary and its members."""
     module, _, name = path.rpartition(".")
     definition, thing = resolve(module, name), pkgutil.resolve_name(path)
-    text = f"- [`{path}`]({os.path.relpath(definition.file, page.parent)})"
+    source = os.path.relpath(definition.file, page.parent)
+    if path in RETURNED:
+        text = f"- The [`{name}`]({source}) that `{RETURNED[path]}` returns"
+    else:
+        text = f"- [`{path}`]({source})"
     if page.stem in NAMES_ONLY:
         return text
-    text += ": " + " ".join(definition.docstring.partition("\n\n")[0].split())
+    if path not in RETURNED:
+        text += ": " + " ".join(definition.docstring.partition("\n\n")[0].split())
     by_file: dict[Path, set[str]] = {}
     attributes = definition.docstring.partition("\nAttributes:\n")[2].partition("\n\n")[0]
     for each in re.findall(r"^ {4}(\w+):", attributes, re.MULTILINE):
         by_file.setdefault(definition.file, set()).add(each)
     for each, member in members(thing).items() if inspect.isclass(thing) else ():
-        by_file.setdefault(member.file, set()).add(each)
+        if each not in OTHER_FORMS.get(path, ()):
+            by_file.setdefault(member.file, set()).add(each)
     for file, names in by_file.items():
         link = f"[{file.name}]({os.path.relpath(file, page.parent)}): "
         text += f"\n  - {'' if file == definition.file else link}`{'`, `'.join(sorted(names))}`"
@@ -41,7 +74,8 @@ def entry(path: str, page: Path) -> str:
 
 
 def updated(page: Path) -> str:
-    return ENTRY.sub(lambda found: entry(found[1], page), page.read_text(encoding="utf-8"))
+    text = page.read_text(encoding="utf-8")
+    return ENTRY.sub(lambda found: entry(path_of(found[1]), page), text)
 
 
 if __name__ == "__main__":

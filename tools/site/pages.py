@@ -21,6 +21,10 @@ TOP_LEVEL = {
 EXTERNAL = re.compile(r"<(?:script|link|img|iframe)\b[^>]*\b(?:src|href)=\"?(?:https?:)?//[^>]*")
 LINK = re.compile(r"\[([^\]]*)\]\((?!https?:|#)([^)]+)\)")
 API_ENTRY = re.compile(r"^- \[`(velocity\.[\w.]+)`\]\(\S+\.pyi?\).*(?:\n  .*)*", re.MULTILINE)
+# A class that is not exported: its name, its source file, and the call that returns it.
+RETURNED_ENTRY = re.compile(
+    r"^- The \[`(\w+)`\]\([./]+(\S+)\.py\) that `(\S+)` returns(?:\n  .*)*", re.MULTILINE
+)
 
 
 def on_files(files: Files, config: Any, **_: Any) -> Files:
@@ -32,12 +36,20 @@ def on_files(files: Files, config: Any, **_: Any) -> Files:
     return files
 
 
+def returned_class(entry: re.Match[str]) -> str:
+    """Return the directive that documents a class under the call that returns it."""
+    name, source, call = entry.groups()
+    module = source.removesuffix("/__init__").replace("/", ".")
+    return f"::: {module}.{name}\n    options:\n      heading: {name}, returned by {call}"
+
+
 def on_page_markdown(markdown: str, page: Any, **_: Any) -> str:
     """Expand the entries of the API reference to their docstrings, and rewrite links.
 
     A link that leaves docs/ points to a top-level page, or to the repository if its URL is set.
     """
     markdown = API_ENTRY.sub(r"::: \1", markdown)
+    markdown = RETURNED_ENTRY.sub(returned_class, markdown)
     folder = posixpath.dirname(page.file.src_uri) or "."
 
     def rewrite(link: re.Match[str]) -> str:
