@@ -66,17 +66,22 @@ def test_no_credit_is_lost(example):
 
 
 @pytest.mark.races("docs/guides/transactions.md#batches")
-def test_one_batch_and_one_conditional_batch_apply(example):
-    batch, transact = example.prepare("versions ="), example.step("result =", "print(")
+def test_one_batch_applies(example):
+    batch = example.prepare("versions =")
     credit = example["users"]["ada"]["credit"]
 
     def work():
         with contextlib.suppress(velocity.DuplicateKeyError):
             batch()
-        return transact(versions="")
+            return ["applied"]
 
-    assert first_words(example.race(work)).count("True") == 1
+    assert example.race(work) == ["applied"]
     assert example["users"]["ada"]["credit"] == credit - 1
+
+
+@pytest.mark.races("README.md")
+def test_one_caller_starts_the_task(example):
+    assert first_words(example.race(example.prepare("swap =", "print("))).count("True") == 1
 
 
 @pytest.mark.races("velocity/__init__.py")

@@ -57,7 +57,8 @@ def test_each_payment_is_made_once(example):
     loop, payments = example.prepare("while job"), example["payments"]
     stale = payments.claim()
     assert payments.job(stale.receipt).release()
-    example["pay"](stale)
+    with pytest.raises(velocity.ConflictError):
+        example["pay"](stale)
     payments.put_many([stale.body] * (TOTAL - 1))
     example.race(loop, rounds=1)
     assert example["accounts"]["ada"]["balance"] == 100 - 30 * TOTAL

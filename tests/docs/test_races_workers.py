@@ -10,7 +10,7 @@ from support.races import TOTAL, WORKERS
 IDS = [f"n{n:03}" for n in range(TOTAL)]
 
 
-@pytest.mark.races("README.md")
+@pytest.mark.races("README.md#a-job-queue")
 def test_each_reminder_is_sent_once(example):
     claim = example.prepare("if job")
     example["reminders"].purge()
