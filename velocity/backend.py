@@ -14,7 +14,7 @@ from velocity.py.api.backend import (
 )
 from velocity.py.api.handles import CollectionHandle
 from velocity.py.api.methods import METHODS, Access, Call, Method, Target
-from velocity.py.api.registry import ConnectOptions, register_backend
+from velocity.py.api.schemes import ConnectOptions, register_backend
 from velocity.py.external.backend import StorageAdmin, StorageBackend
 from velocity.py.external.handle import StorageCollection
 from velocity.py.external.primitives import CatalogEntry, Change, Record

@@ -137,6 +137,8 @@ def test_reference_hides_aliases():
     [
         "velocity",
         "velocity.py.api.collection",
+        "velocity.py.api.collection.by_filter",
+        "velocity.py.api.collection.queries",
         "velocity.py.api.memoized.decorator",
         "velocity.py.api.open",
         "velocity.py.api.transactions.transaction",

@@ -14,7 +14,7 @@ from support.manual import blocks_of, run_console
 from support.races import TOTAL, WORKERS, Example
 from support.threads import run_threads
 from support.waiting import DEADLINE, run_async
-from velocity.py.api.registry import _factories
+from velocity.py.api.schemes import _factories
 
 in_one_process = pytest.mark.parametrize("workers", ["threads"])
 
@@ -136,7 +136,7 @@ def test_each_job_is_claimed_once(example):
     assert first_words(example.race(claim)) == ids
 
 
-@pytest.mark.races("velocity/py/api/collection.py#find_one_and_update")
+@pytest.mark.races("velocity/py/api/collection/by_filter.py#find_one_and_update")
 def test_each_claim_changes_another_job(example):
     claim = example.prepare("jobs.find_one_and_update")
     fill(example["jobs"], {"state": "waiting"})
@@ -254,7 +254,7 @@ def test_a_shared_counter_and_bulk_writes(example):
     assert users["home"]["visits"] == users["u00"].version == TOTAL
 
 
-@pytest.mark.races("velocity/py/api/collection.py#Collection")
+@pytest.mark.races("velocity/py/api/collection/__init__.py#Collection")
 def test_a_document_stays_readable_while_it_is_replaced(example):
     example.race(example.prepare('users["ada"] =', "users.find_one"))
     assert example["users"]["ada"].version == TOTAL

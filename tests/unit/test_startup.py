@@ -24,7 +24,9 @@ print(*set(sys.modules) - before)
 """
 STANDARD = {"__future__", "_datetime", "atexit", "datetime", "errno", "importlib"}
 DEFERRED = (
+    "velocity.py.api.reads",
     "velocity.py.api.transactions.transaction",
+    "velocity.py.api.writes.filtered_writes",
     "velocity.py.backup",
     "velocity.py.config.access",
     "velocity.py.config.cluster",
@@ -87,10 +89,10 @@ for step in sys.argv[2:]:
 GROUP = "{'$group': {'_id': '$n', 'sum': {'$sum': {'$add': ['$n', 1]}}}}"
 MODULES_MAX = {
     "import velocity": 18,
-    "velocity.open": 44,
+    "velocity.open": 42,
     "jobs = velocity.open(sys.argv[1], storage_mode='persistent')['jobs']; jobs['a']": 25,
     "jobs.find_one({'n': 1}).id": 8,
-    f"jobs.aggregate([{{'$match': {{'n': 1}}}}, {GROUP}])": 49,
+    f"jobs.aggregate([{{'$match': {{'n': 1}}}}, {GROUP}])": 50,
 }
 
 

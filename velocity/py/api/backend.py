@@ -15,11 +15,11 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol, get_args
 from velocity._core.document import Document
 from velocity._core.errors import ConfigError, QueryError
 from velocity._core.foreign import Default, Fields, TimeToLive
+from velocity.py.api import registry
 from velocity.py.api.methods import Call
 from velocity.py.config.settings import Config
 from velocity.py.records.enums import Consistency
 from velocity.py.records.frozen import frozen_dataclass
-from velocity.py.runtime.deferred import import_module
 
 if TYPE_CHECKING:
     from velocity.py.api.cluster import Cluster
@@ -61,10 +61,6 @@ exist, or None for no condition. The kinds are:
 """
 
 # Backends are built on this package, so they are named here and imported on first use.
-_EMBEDDED = "velocity.py.embedded.backend:EmbeddedBackend"
-_SHARED = "velocity.py.shared.opening:open_shared"
-_NODE = "velocity.py.cluster.backend:NodeBackend"
-_OFFLINE_NODE = "velocity.py.cluster.offline:OfflineBackend"
 UNSUPPORTED = "unsupported_method"  # the code of `no_queue_rules`
 
 
@@ -591,16 +587,10 @@ class Backend(Protocol):
 def backend_for_config(config: Config) -> Backend:
     """Open the database that the settings describe."""
     if config.cluster is not None:
-        name = _NODE
+        name = registry.NODE_BACKEND
     elif config.data_dir and os.path.exists(os.path.join(config.data_dir, "replicated/MANIFEST")):
-        name = _OFFLINE_NODE
+        name = registry.OFFLINE_NODE_BACKEND
     else:
-        name = _SHARED if config.share else _EMBEDDED
-    backend: Backend = load(name)(config)
+        name = registry.SHARED_BACKEND if config.share else registry.EMBEDDED_BACKEND
+    backend: Backend = registry.load(name)(config)
     return backend
-
-
-def load(name: str) -> Any:
-    """Import the object that a name of the form "module:attribute" refers to."""
-    module, _, attribute = name.partition(":")
-    return getattr(import_module(module), attribute)

@@ -16,12 +16,14 @@ from velocity._core.limits import within
 from velocity._core.usage import forwarder
 from velocity.py.api.checks.usage import check_arguments, check_query, query_of
 from velocity.py.api.methods import Access, method_names
-from velocity.py.api.writes.filtered_writes import CompiledUpdate
 from velocity.py.language.id_field import ID
-from velocity.py.language.upsert import new_document
+from velocity.py.runtime.deferred import Deferred
 
 if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
+    from velocity.py.api.writes import filtered_writes
+else:
+    filtered_writes = Deferred(globals(), "velocity.py.api.writes.filtered_writes")
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -93,10 +95,10 @@ def upsert_by_id(
     """Update a document or else insert it. Exactly one of these steps takes effect."""
     with suppress(NotFoundError):  # the insert reports a dropped collection
         return collection.update(id, fields, array_filters=array_filters, **options)
-    change = CompiledUpdate(collection, fields, None, array_filters).change()
+    update = filtered_writes.CompiledUpdate(collection, fields, None, array_filters)
     with collection._attempts("update") as attempts:
         while attempts.begin():
             with suppress(DuplicateKeyError):
-                return collection.insert(id, new_document({ID: id}, change).fields, **options)
+                return collection.insert(id, update.new_document({ID: id}).fields, **options)
             with suppress(NotFoundError):
                 return collection.update(id, fields, array_filters=array_filters, **options)

@@ -8,7 +8,7 @@ from dataclasses import replace
 from velocity._core.errors import ConfigError
 from velocity._core.foreign import Default
 from velocity.py.api.database import VelocityDB
-from velocity.py.api.registry import ConnectOptions, backend_for_addresses, backend_for_url
+from velocity.py.api.schemes import ConnectOptions, backend_for_addresses, backend_for_url
 from velocity.py.config.settings import flag_setting, seconds_setting
 from velocity.py.config.tls import TLSConfig, is_overridden, tls_setting
 from velocity.py.wire.addresses import UNIX

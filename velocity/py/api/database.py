@@ -36,9 +36,7 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.handles import CollectionEntries, ProxyCollection, Tracer
 from velocity.py.api.memoized.decorator import memoize
 from velocity.py.api.methods import METHODS, Call, Method, Timeout, intercepted
-from velocity.py.api.reads.snapshot import Snapshot
 from velocity.py.api.signatures import Described, GetByName, NamedMethod, PopByName
-from velocity.py.api.writes.outcomes import finishing
 from velocity.py.config.settings import Config, consistency_setting, flag_setting, seconds_setting
 from velocity.py.config.values import QUEUE_ATTEMPTS, QUEUE_KEEP, QUEUE_LEASE
 from velocity.py.records.enums import Consistency
@@ -51,10 +49,13 @@ if TYPE_CHECKING:
     from velocity.py.api.queue.defaults import Body
     from velocity.py.api.queue.lock import Lock
     from velocity.py.api.queue.queue import Queue
-    from velocity.py.api.registry import ConnectOptions
+    from velocity.py.api.reads import snapshot
+    from velocity.py.api.reads.snapshot import Snapshot
+    from velocity.py.api.schemes import ConnectOptions
     from velocity.py.api.transactions import transaction
     from velocity.py.api.transactions.transaction import Transaction
     from velocity.py.api.typed.collection import TypedCollection
+    from velocity.py.api.writes import outcomes
     from velocity.py.backup.create import BackupReport
     from velocity.py.monitoring.metrics import Metrics
     from velocity.py.records.index_info import IndexInfo
@@ -66,6 +67,8 @@ if TYPE_CHECKING:
 else:
     aliases = Deferred(globals(), "velocity.py.runtime.aliases")
     dataclasses = Deferred(globals(), "dataclasses")
+    outcomes = Deferred(globals(), "velocity.py.api.writes.outcomes")
+    snapshot = Deferred(globals(), "velocity.py.api.reads.snapshot")
     transaction = Deferred(globals(), "velocity.py.api.transactions.transaction")
 
 P = ParamSpec("P")
@@ -128,7 +131,7 @@ class VelocityDB:
             raise ConfigError(f"config must be a Config, got {type(config).__name__}")
         self._tracer = Tracer() if tracing or config.tracing else None
         if ":/" in (data_dir := os.fspath(config.data_dir or "")):
-            from velocity.py.api.registry import reject_url
+            from velocity.py.api.schemes import reject_url
 
             reject_url(data_dir)
         self._opened = backend_for_config(config) if backend is None else backend
@@ -281,7 +284,7 @@ class VelocityDB:
         native = self._native_default if native_types is None else native_types
         flags = flag_setting("shard", shard), flag_setting("native_types", native)
         if self._create(name, requested, level, *flags):
-            with finishing("The collection was created"):
+            with outcomes.finishing("The collection was created"):
                 self._refresh_handle(name)
                 return typed(self.collection(name))
         if not if_not_exists:
@@ -523,7 +526,7 @@ class VelocityDB:
             UnavailableError: The client or its server has too many open snapshots, or the cluster
                 has no majority.
         """
-        return Snapshot(self, self._opened.current().snapshot())
+        return snapshot.Snapshot(self, self._opened.current().snapshot())
 
     def transaction(self) -> Transaction:
         """Begin a serializable transaction, for use in a `with` block.

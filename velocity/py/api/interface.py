@@ -1,8 +1,8 @@
 """The internal interface of a collection's handle, which complements that of its Backend.
 
 Other packages use the members that are declared here, `VelocityDB._backend`, `VelocityDB._handle`
-and a document's commit timestamp, `Document._stamp`. The steps of writes and scans are at the end
-of Collection. These are base classes, because a typing.Protocol would slow down `isinstance`.
+and a document's commit timestamp, `Document._stamp`. The steps of writes and scans are in
+api/collection. These are base classes, because a typing.Protocol would slow down `isinstance`.
 """
 
 from __future__ import annotations

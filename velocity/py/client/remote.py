@@ -26,7 +26,7 @@ from velocity.py.api.cluster import Cluster
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import METHODS, Method, operation_of
 from velocity.py.api.reads.watch import Watch
-from velocity.py.api.registry import ConnectOptions
+from velocity.py.api.schemes import ConnectOptions
 from velocity.py.api.writes.batched_writes import has_progress
 from velocity.py.backup.create import BackupReport, Summary, make_backup
 from velocity.py.client.conversation import RemoteConversation

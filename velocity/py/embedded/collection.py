@@ -6,7 +6,7 @@ frequent calls run in C without a Python frame. Everything else is inherited fro
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, closing
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
@@ -25,7 +25,6 @@ from velocity._core.usage import check_added, forwarder
 from velocity.py.api.checks.usage import check_operands
 from velocity.py.api.collection import Collection, Filter, Level
 from velocity.py.api.interface import SearchFields
-from velocity.py.embedded import filtered_writes
 from velocity.py.embedded.queries import EmbeddedQueries
 from velocity.py.language.arguments import checked_count, sort_of
 from velocity.py.language.id_field import ID
@@ -34,13 +33,16 @@ from velocity.py.runtime.deferred import Deferred
 from velocity.py.values.ids import new_id
 
 if TYPE_CHECKING:
+    from velocity.py.api.backend import Op
     from velocity.py.api.dataframes.columns import ColumnSource
     from velocity.py.api.queue.store import JobStore
     from velocity.py.api.reads.watch import MakeEvent
-    from velocity.py.embedded import snapshot, update_pipelines
+    from velocity.py.api.writes.filtered_writes import FilteredWrite
+    from velocity.py.embedded import filtered_writes, snapshot, update_pipelines
     from velocity.py.embedded.backend import EmbeddedBackend
     from velocity.py.records.search_hit import SearchHit
 else:
+    filtered_writes = Deferred(globals(), "velocity.py.embedded.filtered_writes")
     snapshot = Deferred(globals(), "velocity.py.embedded.snapshot")
     update_pipelines = Deferred(globals(), "velocity.py.embedded.update_pipelines")
 
@@ -68,11 +70,6 @@ class EmbeddedCollection(MatchWriter, EmbeddedQueries, Collection):  # type: ign
     _new_id = staticmethod(new_id)
 
     _deletes_in_core = True  # else the backend adds to a batch of deletes
-    _write_matches = filtered_writes.write_matches
-    _insert_unless_found = filtered_writes.insert_unless_found
-    _first_match = filtered_writes.first_match
-    _candidate_ids = filtered_writes.candidate_ids
-    _prefetched = filtered_writes.prefetched
 
     @forwarder
     def add(
@@ -83,6 +80,21 @@ class EmbeddedCollection(MatchWriter, EmbeddedQueries, Collection):  # type: ign
         id = new_id()  # as in Collection, without the interception, which `insert` does in C
         self.insert(id, fields, ttl=ttl, consistency=consistency)
         return id
+
+    def _write_matches(self, write: FilteredWrite) -> int:
+        return filtered_writes.write_matches(self, write)
+
+    def _insert_unless_found(self, filter: Mapping[str, Any], insert: Op, strict: bool) -> bool:
+        return filtered_writes.insert_unless_found(self, filter, insert, strict)
+
+    def _first_match(self, filter: Filter, sort: Any) -> Document | None:
+        return filtered_writes.first_match(self, filter, sort)
+
+    def _candidate_ids(self, filter: Mapping[str, Any]) -> Iterator[str]:
+        return filtered_writes.candidate_ids(self, filter)
+
+    def _prefetched(self, ids: Iterator[str]) -> Iterator[str]:
+        return filtered_writes.prefetched(self, ids)
 
     def _change_reader(
         self, since: int | None, position: int | None, filter: Any, make: MakeEvent

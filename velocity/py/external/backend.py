@@ -21,7 +21,7 @@ from velocity._core.errors import (
 )
 from velocity.py.api.backend import Admin, Backend, Capabilities, DocumentScan, Op, unsupported
 from velocity.py.api.collection import Collection
-from velocity.py.api.registry import ConnectOptions
+from velocity.py.api.schemes import ConnectOptions
 from velocity.py.api.writes.attempts import Attempts
 from velocity.py.api.writes.dry_run import validate_ops
 from velocity.py.api.writes.outcomes import finishing

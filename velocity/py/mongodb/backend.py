@@ -20,7 +20,7 @@ from velocity.py.api.backend import SEARCH_CONDITIONS, Capabilities, Op, unsuppo
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Call
 from velocity.py.api.reads.watch import Watch
-from velocity.py.api.registry import ConnectOptions
+from velocity.py.api.schemes import ConnectOptions
 from velocity.py.external import writes
 from velocity.py.external.backend import StorageBackend
 from velocity.py.external.leases import State

@@ -111,7 +111,7 @@ class MongoCollection(QueryingCollection):
         arguments = id, self._reusable(operators), ttl, self._reusable(array_filters)
         return self._either(
             lambda writes: writes.apply_operators(*arguments),
-            partial(filtered_writes.apply_operators, self, *arguments),
+            partial(Collection._apply_operators, self, *arguments),
             id,
         )
 
@@ -203,7 +203,7 @@ class MongoCollection(QueryingCollection):
             return claimed
 
         arguments = filter, changes, sort, upsert, return_new, ttl, array_filters
-        general = partial(filtered_writes.claim, self, *arguments)
+        general = partial(Collection._claim, self, *arguments)
         return self._compete(self._race("find_one_and_update"), direct, general)
 
     def _compete(

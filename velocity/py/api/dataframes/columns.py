@@ -20,10 +20,10 @@ from velocity._core.engine import ColumnData, ColumnsBase, Engine, nested_column
 from velocity._core.errors import QueryError, SchemaError
 from velocity._core.limits import expect
 from velocity._core.usage import warn_application
-from velocity.py.api.backend import load
 from velocity.py.api.dataframes.arrow_types import array_of
 from velocity.py.api.dataframes.nested_arrays import bitmap, naive_times, nested_array
 from velocity.py.api.dataframes.shapes import EXACT_MAX
+from velocity.py.api.registry import CONVERTED_STREAM, EMPTY_DEFINITION, UNIQUE_NAMES, load
 from velocity.py.language.expressions.time_zones import UTC, offset_of
 from velocity.py.language.id_field import ID
 from velocity.py.runtime.deferred import import_module
@@ -50,7 +50,7 @@ def in_memory(
     only those fields.
     """
     engine = Engine()
-    definition = load("velocity.py.embedded.metadata:empty_definition")(native_types)
+    definition = load(EMPTY_DEFINITION)(native_types)
     engine.create_collection(name, 0, definition)
     copy = ColumnsBase(engine, name)
     rows = (
@@ -129,7 +129,7 @@ def put_arrow(
     def put_declined(declined: list[int]) -> int:
         if find_spec("pyarrow") is None:
             return put(capsule, ())
-        converted = load("velocity.py.tools.formats.arrow.declined:ConvertedStream")
+        converted = load(CONVERTED_STREAM)
         return int(converted(target, capsule, declined, zone).store(put))
 
     return put(capsule, (), put_declined)
@@ -176,7 +176,7 @@ def _with_unique_names(data: Any) -> Any:
     is_frame = getattr(data, "ndim", 0) == 2  # the `columns` of other tables may be costly
     if not is_frame or not getattr(getattr(data, "columns", None), "has_duplicates", False):
         return data
-    unique_names = load("velocity.py.tools.formats.column_names:unique_names")
+    unique_names = load(UNIQUE_NAMES)
     return data.set_axis(unique_names(list(map(str, data.columns))), axis=1)
 
 

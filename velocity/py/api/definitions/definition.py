@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, NamedTuple
 
-from velocity.py.api.backend import load
 from velocity.py.api.queue.documents import INDEXES, SETTINGS
+from velocity.py.api.registry import FIRST_METADATA, load
 from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import IndexInfo
 from velocity.py.schema.definition import Schema
@@ -81,5 +81,5 @@ class Definition(NamedTuple):
         return self.schema == other.schema and self.own_indexes.keys() == other.own_indexes.keys()
 
     def _implied_names(self) -> set[str]:
-        metadata = load("velocity.py.embedded.evolve:first_metadata")(self.schema)
+        metadata = load(FIRST_METADATA)(self.schema)
         return {index["name"] for index in metadata.get("indexes", ())}

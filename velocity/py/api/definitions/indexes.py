@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import QueryError, SchemaError
+from velocity.py.api.collection.definition import IndexFields
 from velocity.py.language.id_field import names_id
 
 if TYPE_CHECKING:
     from velocity.py.records.index_info import IndexDefinition
 
 FIELDS_MAX = 32
-
-IndexFields = str | Iterable[str | tuple[str, int]]
 
 
 def parse_fields(fields: IndexFields) -> list[tuple[str, int]]:

@@ -29,7 +29,6 @@ else:
 
 T = TypeVar("T")
 
-BATCH_SIZE = 1000  # results, by default
 BATCH_BYTES = 4 << 20  # a batch ends with the result that exceeds this
 
 Batch = tuple[list[Any], bool]  # results, and whether more may follow

@@ -216,7 +216,7 @@ class _Count:
         collection = source.collection
         self._runs += 1
         if self._is_long and isinstance(collection, CollectionBase):
-            self._lookup = source.lookup(self._filter)
+            self._lookup: Lookup = source.lookup(self._filter)
             found = collection._stream("count", self._filter, names=frozenset())
             self._ids = set(held(each.id for each in found))
         else:

@@ -31,7 +31,6 @@ from velocity._core.foreign import TimeToLive
 from velocity._core.limits import within
 from velocity._core.reprs import lazy_repr
 from velocity._core.usage import check_update, check_upsert, forwarder, warn_application
-from velocity.py.api.backend import load
 from velocity.py.api.checks.usage import argument_checks, checks_arguments, checks_position
 from velocity.py.api.collection import (
     REQUIRED,
@@ -42,11 +41,14 @@ from velocity.py.api.collection import (
     ScannedKeys,
     ScannedValues,
 )
-from velocity.py.api.definitions.indexes import IndexFields, parse_fields
+from velocity.py.api.collection.definition import IndexFields
+from velocity.py.api.collection.queries import BATCH_SIZE
+from velocity.py.api.definitions.indexes import parse_fields
 from velocity.py.api.handles import ProxyCollection
 from velocity.py.api.interface import SearchFields
 from velocity.py.api.methods import METHODS, Call, Method, Timeout
-from velocity.py.api.reads.cursor import BATCH_SIZE, Cursor
+from velocity.py.api.reads.cursor import Cursor
+from velocity.py.api.registry import TYPED_IMPORT_FILE, TYPED_PUT_ARROW, load
 from velocity.py.api.typed import defaults, validated_writes
 from velocity.py.api.typed.documents import Id, TypedDocuments, TypedTransaction, Update, given
 from velocity.py.api.typed.filters import stored_filter
@@ -762,7 +764,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
 
     def import_file(self, path: Paths, **options: Unpack[ImportOptions]) -> ImportReport:
         """Import a file with the types and checks of the model. See `Collection.import_file`."""
-        run = load("velocity.py.tools.transfer.typed_import:import_file")
+        run = load(TYPED_IMPORT_FILE)
         report: ImportReport = run(self, path, options)
         return report
 
@@ -780,7 +782,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
 
         All rows are validated before the first is stored.
         """
-        put: Callable[..., int] = load("velocity.py.tools.transfer.typed_import:put_arrow")
+        put: Callable[..., int] = load(TYPED_PUT_ARROW)
         run = partial(put, self, data=data, id_field=id_field, auto_id=auto_id, timezone=timezone)
         return self._steps(lambda: self._atomic("put_arrow", run, None, timeout))
 

@@ -7,7 +7,7 @@ from contextlib import closing
 from typing import Any, Protocol
 
 from velocity._core.engine import CollectionBase, Engine
-from velocity.py.api.backend import load
+from velocity.py.api.registry import EMPTY_DEFINITION, load
 
 
 class _Abort(Exception):
@@ -41,7 +41,7 @@ def validate_documents(name: str, documents: Mapping[str, Any], native_types: bo
 
     They are stored in a temporary engine, so the batch also takes the memory of the real one.
     """
-    metadata = load("velocity.py.embedded.metadata:empty_definition")(native_types)
+    metadata = load(EMPTY_DEFINITION)(native_types)
     with closing(Engine()) as scratch:
         scratch.create_collection(name, 0, metadata)
         collection = CollectionBase(scratch, name)

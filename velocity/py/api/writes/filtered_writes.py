@@ -180,18 +180,6 @@ class FilteredWrite:
         )
 
 
-def apply_operators(
-    collection: Collection,
-    id: str,
-    operators: Any,
-    ttl: TimeToLive | None,
-    array_filters: Any,
-) -> int:
-    """Collection.update with operators or a pipeline."""
-    update = CompiledUpdate(collection, operators, None, array_filters)
-    return update_document(collection, id, update, ttl)
-
-
 def update_document(
     collection: Collection,
     id: str,
@@ -207,21 +195,6 @@ def update_document(
     raise collection._not_found(id)
 
 
-def claim(
-    collection: Collection,
-    filter: Filter | None,
-    changes: Any,
-    sort: Any,
-    upsert: bool,
-    return_new: bool,
-    ttl: TimeToLive | None = None,
-    array_filters: Sequence[Mapping[str, Any]] | None = None,
-) -> Document | None:
-    """Collection.find_one_and_update."""
-    update = CompiledUpdate(collection, changes, collection._plain_filter(filter), array_filters)
-    return update_first(collection, update, sort, upsert, return_new, ttl)
-
-
 def update_first(
     collection: Collection,
     update: CompiledUpdate,
@@ -230,7 +203,7 @@ def update_first(
     return_new: bool,
     ttl: TimeToLive | None,
 ) -> Document | None:
-    """Like `claim`, for an update that has the filter."""
+    """Collection.find_one_and_update, for an update that has the filter."""
     filter = update.given[1] or {}
     inserts = 0
     with collection._race("find_one_and_update", update.lease) as attempts:

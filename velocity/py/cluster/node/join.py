@@ -21,7 +21,7 @@ from velocity._core.errors import (
 from velocity._core.loggers import logger
 from velocity._core.waiting import steady_clock
 from velocity.py.api.database import VelocityDB
-from velocity.py.api.registry import ConnectOptions
+from velocity.py.api.schemes import ConnectOptions
 from velocity.py.client.remote import open_remote
 from velocity.py.cluster.node.log_store import RECOVERED
 from velocity.py.cluster.node.node import Node

@@ -34,7 +34,7 @@ from velocity._core.errors import (
     database_closed,
 )
 from velocity._core.limits import check, timeout_error
-from velocity.py.api.registry import ConnectOptions
+from velocity.py.api.schemes import ConnectOptions
 from velocity.py.mongodb.client import errors
 from velocity.py.mongodb.client.commands import Commands
 from velocity.py.mongodb.client.driver import MAJORITY as MAJORITY

@@ -21,7 +21,7 @@ from velocity.py.api.backend import Backend
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.definitions.definition import Definition
-from velocity.py.api.registry import is_mongodb
+from velocity.py.api.schemes import is_mongodb
 from velocity.py.external.backend import StorageBackend
 from velocity.py.records.copying import MARKER
 from velocity.py.records.enums import Consistency

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, NamedTuple, cast
 from velocity._core.errors import ConfigError, HistoryLostError, PermissionDeniedError
 from velocity.py.api.collection import Collection
 from velocity.py.api.reads.watch import Watch
-from velocity.py.api.registry import is_mongodb
+from velocity.py.api.schemes import is_mongodb
 from velocity.py.client.watch import RemoteWatch
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.change_summary import ChangeSummary

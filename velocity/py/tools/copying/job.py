@@ -14,7 +14,7 @@ from velocity._core.loggers import logger
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.definitions.definition import Definition
-from velocity.py.api.registry import is_mongodb
+from velocity.py.api.schemes import is_mongodb
 from velocity.py.records.copying import MARKER, CopyProgress, CopyReport
 from velocity.py.tools.copying import checks
 from velocity.py.tools.copying.definitions import definition_of_copy

@@ -14,7 +14,7 @@ from typing import Any
 from velocity._core.errors import ConfigError, ConflictError, DatabaseLockedError, NotFoundError
 from velocity._core.plurals import counted
 from velocity.py.api.database import VelocityDB
-from velocity.py.api.registry import is_mongodb
+from velocity.py.api.schemes import is_mongodb
 from velocity.py.records.copying import CopyProgress, CopyReport
 from velocity.py.records.enums import Consistency
 from velocity.py.runtime.stop_signals import StopRequests
