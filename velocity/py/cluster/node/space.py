@@ -4,6 +4,9 @@ Every member stores every entry, so the fullest one decides. Each reports its *r
 beyond a reserve. Between two updates, a node may spend a small share of the least room on its own.
 For more, it announces a reservation and polls the others. Of two nodes that do so at once, at least
 one learns of the other.
+
+A member that stops responding still limits the data to what its volume can hold, until the others
+restart. Nodes of release 0.3.0 or earlier neither check nor report their space.
 """
 
 from __future__ import annotations
