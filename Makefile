@@ -160,6 +160,7 @@ fuzz: build
 	tools/fuzz.sh $(ARGS)
 
 # Runs an hour of mixed load in each storage mode, by default. See docs/internals/testing.md.
+# glibc does not reuse freed memory across arenas, so each reopen's new threads would look like a leak.
 soak: build $(VENV)/.test
 	MALLOC_ARENA_MAX=1 PYTHONPATH=tests $(PY) -m support.soak $(ARGS)
 

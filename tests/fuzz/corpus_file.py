@@ -5,6 +5,9 @@
     python tests/fuzz/corpus_file.py add TARGET NAME FILE      # add one input
 
 Each line has an input's name and its bytes in base64. Lines are sorted by name.
+
+To keep the inputs of a long run, minimize them into an empty directory with `build/fuzz/TARGET
+-merge=1 -use_counters=0 DIRECTORY build/fuzz/kept/TARGET build/fuzz/corpus/TARGET`, and pack that.
 """
 
 from __future__ import annotations

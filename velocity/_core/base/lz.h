@@ -1,6 +1,9 @@
 /* lz.h: compresses small blocks in the LZ4 block format, whose public specification is
  * lz4_Block_format.md of the lz4 project.
  *
+ * The compressor runs in the background and favors size: it is slower than liblz4's default, and
+ * compresses about as well as LZ4 HC.
+ *
  * Thread-safe: the functions only touch their arguments.
  */
 #ifndef VEL_LZ_H

@@ -21,6 +21,8 @@
  * record's block is [header][slot and queue] record. On eviction, an 8-byte block with only the
  * header replaces it in the hash table.
  *
+ * W-TinyLFU would write on every hit, and retain formerly popular documents.
+ *
  * Threads: commit_lock. Readers set the visited bit with an atomic OR.
  */
 #ifndef VEL_CACHE_H

@@ -5,6 +5,9 @@
  * scan is idle. An index build leaves such a document to the writer. A walk looks it up at its end,
  * by its tag, in its snapshot if it has one.
  *
+ * An index build could instead catch up from the change feed, but fast writers could outrun it.
+ * With marks, the remaining work never grows.
+ *
  * Threads: the owner of the marks holds commit_lock or their `lock`, and writers hold both. That is
  * an innermost lock, held briefly. Marks are added only between two batches (publication.h).
  *

@@ -18,6 +18,9 @@
  *
  * Neither applies to a deterministic engine or with monotonic_stamps.
  *
+ * Timestamps use the precise clock. With a coarse one, a timestamp could precede the call that
+ * wrote it.
+ *
  * Threads: requires commit_lock.
  */
 #ifndef VEL_STAMP_H

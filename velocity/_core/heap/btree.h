@@ -18,6 +18,9 @@
  * an inserted key was absent and a removed key was present. btree_has requires that the key's leaf
  * is loaded.
  *
+ * With 2 KiB, a search can prefetch all that it needs of a leaf at once. Larger leaves are slower,
+ * and much smaller ones make their parents outgrow the L2 cache.
+ *
  * Threads: the tree does no locking. Functions that take a const tree may run concurrently. The
  * others require the slab's commit lock and exclusive access to the tree.
  *

@@ -21,6 +21,9 @@
  * preceding DELETED slots. A leaf with too many DELETED slots is rebuilt at the same size or
  * smaller. No probe examines more slots than the leaf has.
  *
+ * It is not a Swiss table, whose control bytes would cost another CPU cache miss. Forcing its pages
+ * into huge ones would stall threads for milliseconds.
+ *
  * Threads: writers hold the owner's commit lock. Readers take no lock: they pin an epoch, then
  * probe. Writers change only the current leaf, so a reader that is still in a replaced leaf sees a
  * complete one, no older than its acquire load. A writer updates an existing id with a single

@@ -19,6 +19,10 @@
  * In a file of kind SEGMENT_COMPRESSED a table item has only the offset and the checksum, because
  * an operation's offset can be computed from its address.
  *
+ * A read decompresses a complete block, and blocks larger than 4 KiB save only a few percent more.
+ * A search within a block verifies its checksum even if it is uncompressed: a corrupt address gap
+ * could lead to another intact record, and the document would seem absent.
+ *
  * Thread-safe: an open file is immutable. One thread at a time uses the cached block.
  */
 #ifndef VEL_COMPRESSED_H

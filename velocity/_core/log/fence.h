@@ -4,6 +4,18 @@
  * An owner has been replaced, permanently, once LOCK lacks its line or it has lost its lease. Every
  * check passes in a directory that this process has not locked.
  *
+ * A holder of a lease can be paused between any check and its next system call. Once it has been
+ * replaced, each of its calls is harmless:
+ * - A file that it creates, renames or removes must pass through its transit directory, which no
+ *   longer exists. After it opens a file for writing, it sends a heartbeat, which fails.
+ * - It may write an open run, compaction output, MANIFEST or LOCK, but the successor writes new
+ *   files under these names.
+ * - In an open segment, it affects only bytes after the frames that the successor has recovered.
+ *   The successor records that size, and starts a new segment.
+ * - It sends a heartbeat after a sync. If that succeeds, any successor reads the frames.
+ * - It reads the clock before and after it stores an unsynced frame, and before it returns a
+ *   document, and sends a heartbeat if the last one is too old.
+ *
  * Thread-safe.
  */
 #ifndef VEL_FENCE_H

@@ -6,6 +6,11 @@
  * locks immediately (descriptors.h), so they are released when the owner exits or calls
  * lock_release. Where flock cannot be trusted, the owner also holds a lease (lease.h).
  *
+ * An owner without a lease and one with a lease may start together, as on a host and in a sandbox.
+ * The first writes its line and then looks for .owner, while the second creates .owner and then
+ * reads the line. At least one sees the other and gives up. If the first has overwritten the line
+ * of the second by then, that one stops writing too, and keeps its acknowledged writes.
+ *
  * Threads: taking and releasing require exclusive use of `in`. The rest is thread-safe.
  */
 #ifndef VEL_LOCK_H

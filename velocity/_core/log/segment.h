@@ -39,6 +39,9 @@
  * The length of a frame is stored last, with release ordering, so a process that is killed earlier
  * leaves a zero length. Bytes after a zero length are undefined and are not read.
  *
+ * The salt makes frames from other segments, reused disk blocks or document contents fail their
+ * checksums.
+ *
  * Thread-safe: the functions only touch their arguments. Readers reject malformed bytes and never
  * read out of bounds.
  */

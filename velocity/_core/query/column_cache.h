@@ -20,6 +20,9 @@
  * read, and with the collection. In the bounded modes columns may instead take half of the cache's
  * budget, and records are evicted to make space.
  *
+ * Invalidating chunks instead of rows would discard them all when a random 1% of the documents
+ * change.
+ *
  * Threads: vel_collection.columns_lock guards a cache. It is held for reading from
  * column_cache_enter to column_cache_leave, and for writing while rows are read from the documents;
  * a writer of documents never waits for it. Call these functions without the GIL and not pinned.

@@ -1,5 +1,8 @@
 /* events.h: applies events (states.h) to jobs whose ids are known.
  *
+ * A claim can be undone even after its job has been promoted. The exception is a dead job with a
+ * key and earlier attempts, because the next job of that key may have started.
+ *
  * Threads: any. Requires: engine_enter. Results: as in queue.h.
  */
 #ifndef VEL_QUEUE_EVENTS_H

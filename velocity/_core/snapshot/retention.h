@@ -6,6 +6,8 @@
  * is limited and there is a log, only the first ones are, and later versions refer to their
  * segments. Compaction proceeds, but the files of those segments stay (log/retired.h).
  *
+ * A version is not copied into the output of a compaction, where a recovery could resurrect it.
+ *
  * Threads: commit_lock, unless stated otherwise.
  */
 #ifndef VEL_RETENTION_H

@@ -32,6 +32,8 @@
  * aborted commit is never published and has no successor. Its writer takes the locked path, which
  * closes the gate, and then recovers or reports the error.
  *
+ * Code that reads the log's sequence number without the lock must settle first.
+ *
  * Threads: any. Requires: not pinned.
  *
  * Ordering: the swap of `head` releases the block and the descriptor, and continues the release

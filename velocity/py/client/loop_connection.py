@@ -1,4 +1,8 @@
-"""LoopConnection: drives a pipeline from an asyncio event loop. It never connects or resends."""
+"""LoopConnection: drives a pipeline from an asyncio event loop. It never connects or resends.
+
+Tasks whose replies arrive together resume in one callback. A future per task would lower a
+cluster's write throughput.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,11 @@
 
 Other clients end the block if the collection's lease expires. That changes the collection's
 generation, on which the replacement is conditional.
+
+Between its drop and its view, the old collection reads as empty and accepts writes. The block
+therefore lasts until every client has seen `replacement` in the catalog. A client then holds back
+its writes, and checks the entry after each read. Without paths to convert, the new entry takes over
+the stored collection.
 """
 
 from __future__ import annotations

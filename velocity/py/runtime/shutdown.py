@@ -1,4 +1,8 @@
-"""Closes what is still open at exit, and lets the remaining threads exit without tracebacks."""
+"""Closes what is still open at exit, and lets the remaining threads exit without tracebacks.
+
+Threads that wait in `watch` stop only if an exception ends the main thread. A library cannot
+distinguish `sys.exit()` from a normal end, after which other threads must keep running.
+"""
 
 from __future__ import annotations
 

@@ -4,6 +4,9 @@ For each connection the owner's core records the latest request and the sequence
 (write/request_mark.h). The next owner replaces the file, and records the last sequence that it
 recovered.
 Clients keep the old file open. docs/internals/formats.md has the layout.
+
+On a full disk the owner runs without the file, and writes in flight at a kill have the outcome
+"unknown".
 """
 
 from __future__ import annotations

@@ -5,6 +5,10 @@
  * bounds, has no suitable plan or fails. It then changes nothing, and a Python thread executes the
  * call, so an error has the same message on every path.
  *
+ * It also declines a residual filter with more than comparisons, $in, $nin, $exists and logical
+ * operators, a projection that is more than a list of paths, and a claim that has `fields`, `ttl`
+ * or `array_filters` or has to upsert.
+ *
  * Threads: any number may call concurrently.
  */
 #ifndef VEL_QUERY_HANDLER_H

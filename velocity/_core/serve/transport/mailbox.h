@@ -5,6 +5,8 @@
  * closing, and messages that do not fit go over it. docs/internals/wire-protocol.md specifies the
  * bytes.
  *
+ * A ring of requests would gain nothing, because a connection has one call at a time.
+ *
  * Threads: one client thread at a time, and one server thread.
  *
  * Ordering: the store of `count` releases a message, and the receiver acquires it. The sides take

@@ -4,6 +4,9 @@ A schedule's document has `schedule: {job, timing, next, last, error}`. `next` i
 next occurrence. It equals the document's `due`, except while that occurrence is postponed by an
 error. `last` is the time in the id of the latest job. Release 0.3.0 keeps only `job` and `timing`
 when it enqueues, so `overlap` is in `timing`, and `last` may be missing.
+
+The core only detects that a schedule is due, because computing the next occurrence needs a time
+zone database.
 """
 
 from __future__ import annotations

@@ -5,6 +5,9 @@ size (4) and its bytes. A session is one run of a node, and numbers its batches.
 `floor` has been applied or abandoned. From protocol version 2 on, the highest bit of `session` is
 set, and the version (1 byte) follows the time. From version 3 on, the deadline (8, ns since 1970)
 and the number of fences (8) follow the version.
+
+The leader stores the deadline as its own time plus what remains on its steady clock, so skew and
+steps of the wall clocks have no effect.
 """
 
 from __future__ import annotations

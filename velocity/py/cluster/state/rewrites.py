@@ -2,6 +2,9 @@
 
 A rewrite wins over the write that it completes, and loses to every write that wins over that one
 (clocks.py). It is stored atomically with a marker, from which rewrite_outbox.py replicates it.
+
+An update that a node makes between the schema and the rewrite wins without the defaults, so
+`evolve` catches up and repeats its pass a bounded number of times.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 MongoDB creates unsharded collections on the database's primary shard. To be on another shard, a
 collection is sharded by id, with all ids in a zone that has only that shard.
+
+`moveCollection` is unsuitable: it requires 8.0, is slow even without documents, and only one can
+run in a cluster. With a constant shard key, 7.0 would reject upserts by id.
 """
 
 from __future__ import annotations

@@ -3,6 +3,12 @@
 A validator cannot tell an outdated client's write from `mongorestore` inserting an old document.
 So before it changes, the documents of earlier generations are sealed: they get a generation that
 every validator accepts. A document stays sealed until its next write.
+
+A cutoff by timestamp would avoid these updates, but would admit delayed writes and clients with
+slow clocks.
+
+MongoDB cannot check documents and change a validator atomically. So a change seals once more after
+it has changed the validator, and only then sets `sealed` in the catalog.
 """
 
 from __future__ import annotations

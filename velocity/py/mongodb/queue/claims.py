@@ -1,6 +1,9 @@
 """Claims the first job that is ready or due. On one shard, that is one findAndModify.
 
 A delayed job is claimed where it is, so it needs no promotion.
+
+Simultaneous claims select the same job, and the server repeats the losers. A debug build of MongoDB
+(`debug: true` in `buildInfo`) yields the CPU during each write, and so has far more conflicts.
 """
 
 from __future__ import annotations
