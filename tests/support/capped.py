@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import subprocess
 import sys
@@ -20,12 +21,21 @@ resource.setrlimit(resource.RLIMIT_DATA, ({CAP}, {CAP}))
 atexit.register(lambda: sys.stderr.write(pathlib.Path("/proc/self/status").read_text()))
 runpy.run_module("velocity", run_name="__main__")
 """
+# By default glibc raises this threshold, and then keeps freed buffers in the arena of each thread.
+# The peak then varies by a fifth between equal runs, depending on which threads got the work.
+ALLOCATOR = {"MALLOC_MMAP_THRESHOLD_": str(128 << 10)}
 
 
 class Capped(Program):
     def __init__(self, *arguments) -> None:
         words = [sys.executable, "-c", LAUNCHER, *map(str, arguments)]
-        super().__init__(words, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+        super().__init__(
+            words,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            text=True,
+            env=os.environ | ALLOCATOR,
+        )
 
     @property
     def log(self) -> str:
