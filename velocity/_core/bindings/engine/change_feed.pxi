@@ -212,7 +212,7 @@ cdef class ChangeReader:
 
 def written_collections(Engine engine not None, uint64_t sequence):
     cdef vel_buffer numbers
-    cdef uint64_t through
+    cdef uint64_t through = 0
     cdef size_t i
     memset(&numbers, 0, sizeof(numbers))
     engine._check()
