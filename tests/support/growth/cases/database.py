@@ -13,6 +13,12 @@ def double(n: int) -> int:
     return 2 * n
 
 
+def leave_one_write(d: Dataset) -> None:
+    """Otherwise the write buffer has as much of the load as the background checkpoint has left."""
+    d.db.compact()
+    d.users.put(d.id, NEW)
+
+
 def memoize(d: Dataset) -> bool:
     cached = d.db.memoize(collection="users")(double)
     return cached(d.n) == cached(d.n)
@@ -62,7 +68,7 @@ CASES = {
     "owner": Case(lambda d: d.db.owner != 0),
     "cluster": Case(lambda d: d.db.cluster.members()),
     "closed": Case(lambda d: not d.db.closed),
-    "close": Case(lambda d: d.db.close() is None, SCAN, destructive=True),
+    "close": Case(lambda d: d.db.close() is None, SCAN, before=leave_one_write, destructive=True),
     "stats": Case(lambda d: d.db.stats()),
     "health": Case(lambda d: d.db.health().checks),
     "calls": Case(lambda d: d.db.calls() is not None),
