@@ -10,6 +10,7 @@ import pytest
 from bench.colonyos.client import Identity
 from support.colonyos.envelopes import post, signed
 from support.colonyos.sites import COLONY, memory_site, spec
+from velocity import SchemaError
 from velocity.py.colonyos.server.protocol.decoding import NESTING_MAX, decode_object
 from velocity.py.colonyos.server.protocol.signatures import recover_id
 
@@ -114,6 +115,21 @@ def test_nesting_is_limited(site):
     for levels in (NESTING_MAX + 1, 50_000):
         answer = error_of(site, nested(levels))
         assert answer == (400, "the payload must not be nested more than 100 levels deep")
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_brackets_and_quotes_in_strings_are_not_nesting(seed):
+    draw = random.Random(seed)
+
+    def text():
+        return "".join(draw.choices('[]{}"\\a', k=draw.randrange(5)))
+
+    value = []
+    for _ in range(NESTING_MAX - 2):
+        value = draw.choice([[text(), value, text()], {text(): value}])
+    assert decode_object(json.dumps({"k": value}).encode(), "it") == {"k": value}
+    with pytest.raises(SchemaError, match="nested"):
+        decode_object(json.dumps({"k": [value]}).encode(), "it")
 
 
 @pytest.mark.parametrize(

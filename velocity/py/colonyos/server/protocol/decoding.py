@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import math
 import re
+from itertools import accumulate
 from typing import Any
 
 import msgspec
@@ -19,6 +20,9 @@ _ESCAPE = re.compile(r"\\(?:\\|ud[89ab]..\\ud[c-f]..|(ud[89a-f][0-9a-f]{2}))", r
 # Maps all digits to one character, and both opening brackets to another, for fast searches.
 _SHAPES = bytes.maketrans(b"123456789{", b"000000000[")
 _LONG_NUMBER = b"0" * len(str(2**63))
+# Maps each bracket to its change of the depth, as a signed byte.
+_STEPS = bytes.maketrans(b"[{]}", b"\x01\x01\xff\xff")
+_NOT_STRUCTURE = bytes(set(range(256)) - set(b'[{]}"'))
 
 
 def _real(text: str) -> float:
@@ -50,14 +54,12 @@ def decode_object(data: bytes, what: str) -> dict[str, Any]:
     As in Go, an integer beyond 64 bits becomes a float, so only free-form fields accept it.
     """
     shape = data.translate(_SHAPES)
-    try:
-        values = _decode_as_go(data, what) if shape.find(_LONG_NUMBER) >= 0 else _decode(data, what)
-    except RecursionError:
-        raise _too_deep(what) from None
+    # Checked before decoding: at the recursion limit, the garbage collector's callbacks would fail.
+    if shape.count(b"[") > NESTING_MAX and _depth_of(data) > NESTING_MAX:
+        raise SchemaError(f"{what} must not be nested more than {NESTING_MAX} levels deep")
+    values = _decode_as_go(data, what) if shape.find(_LONG_NUMBER) >= 0 else _decode(data, what)
     if type(values) is not dict:
         wrong(what, dict, values)
-    if shape.count(b"[") > NESTING_MAX and _is_too_deep(values):
-        raise _too_deep(what)
     return values
 
 
@@ -76,17 +78,10 @@ def _decode_as_go(data: bytes, what: str) -> Any:
         raise SchemaError(f"invalid JSON for {what}: {error}") from None
 
 
-def _too_deep(what: str) -> SchemaError:
-    return SchemaError(f"{what} must not be nested more than {NESTING_MAX} levels deep")
-
-
-def _is_too_deep(values: dict[str, Any]) -> bool:
-    level: list[Any] = [values]
-    for _ in range(NESTING_MAX):
-        level = [
-            child
-            for parent in level
-            for child in (parent.values() if type(parent) is dict else parent)
-            if type(child) in (dict, list)
-        ]
-    return bool(level)
+def _depth_of(data: bytes) -> int:
+    """Return the most arrays and objects that are open at once in JSON text."""
+    without_escapes = data.replace(b"\\\\", b"").replace(b'\\"', b"")
+    # Two adjacent quotes enclose no bracket, and removing them keeps the others paired.
+    structure = without_escapes.translate(_STEPS, _NOT_STRUCTURE).replace(b'""', b"")
+    steps = b"".join(structure.split(b'"')[::2])
+    return max(accumulate(memoryview(steps).cast("b")), default=0)
