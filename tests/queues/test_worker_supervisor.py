@@ -83,11 +83,14 @@ def test_an_async_handler_is_cancelled_in_its_process(start, queue):
     assert len({run.pid for run in runs()}) == 1
 
 
-def test_a_time_limit_ends_a_handler_that_has_settled_its_job(start, queue):
-    queue.configure(time_limit=2)
-    queue.put_many(["late done hang", "next"])
-    start(HANDLE, *SHARED)
-    assert outcomes(queue) == healthy("late", "next") and not first_run("next").survivors
+def test_a_time_limit_spares_a_handler_that_has_settled_its_job(start, queue):
+    queue.configure(time_limit=2, max_attempts=1)
+    queue.put("late done gate")
+    start(HANDLE, *SHARED, "--processes", "2")
+    assert outcomes(queue) == healthy("late")
+    queue.put("clock hang")  # its limit ends later, in the other child
+    eventually(lambda: not is_alive(first_run("clock").pid))
+    assert is_alive(first_run("late").pid)
 
 
 @pytest.mark.parametrize("attempts", [1, 2])

@@ -240,15 +240,14 @@ class Supervisor:
         if child.report is not None and not child.report.is_volatile:
             for attempt in attempts_on(child.scoreboard, INTERVAL):
                 job = f"job {attempt.id!r} of {child.report.queue!r}"
-                if attempt.progress == Progress.RUNNING:
+                if attempt.progress == Progress.RUNNING:  # a settled job has no time limit
                     reasons.append((attempt.lease_end, f"{job} has lost its lease"))
-                reasons.append((self._end_of(attempt), f"{job} has exceeded its time limit"))
+                    reasons.append((self._end_of(attempt), f"{job} has exceeded its time limit"))
         return reasons
 
     def _end_of(self, attempt: Attempt) -> float:
         """Other jobs get time to finish, unless another process could claim this one meanwhile."""
-        is_settled = attempt.progress == Progress.SETTLED
-        if is_settled or self._keeper is None or self._keeper.has_overtime(attempt):
+        if self._keeper is None or self._keeper.has_overtime(attempt):
             return attempt.limit + WIND_DOWN
         return attempt.limit
 
