@@ -64,9 +64,19 @@ def test_replacing_only_some_strings_with_numbers_warns(db, file):
         shops.import_file(file("k,zip\nb,10001\nc,90210\n"), id_field="k")
 
 
-def test_stored_strings_only_cause_a_warning(db, file):
+@pytest.mark.parametrize("codes", [["A12", "B7", "300"], ["00601", "00602", "10001"]])
+def test_a_column_of_codes_stays_strings_if_a_file_has_only_digits(db, file, codes):
+    parts = db.create_collection("parts")
+    rows = "".join(f"p{n},{code}\n" for n, code in enumerate(codes))
+    parts.import_file(file(f"k,code\n{rows}"), id_field="k")
+    report = parts.import_file(file("k,code\nnew,90210\n"), id_field="k")
+    assert parts["new"]["code"] == "90210"
+    assert report.columns[1].origin == "documents"
+
+
+def test_stored_strings_of_numbers_only_cause_a_warning(db, file):
     values = db.create_collection("values")
-    values["x"] = {"w": "0150"}
+    values["x"] = {"w": "150"}
     path, options = file("k,v\na,10115\n"), {"id_field": "k", "rename": {"v": "w"}}
     remedy = "types={'v': 'string'}"
     assert remedy in str(values.import_file(path, dry_run=True, **options))

@@ -25,7 +25,7 @@ from velocity.py.tools.formats.options import (
     types_option,
 )
 from velocity.py.tools.formats.spelling import native_types_option, option, option_problem
-from velocity.py.tools.formats.tabular.advice import advice, are_iso_dates
+from velocity.py.tools.formats.tabular.advice import advice, are_codes, are_iso_dates
 from velocity.py.tools.formats.tabular.cells import text_of
 from velocity.py.tools.formats.tabular.converters import NATIVE_TYPES
 from velocity.py.tools.formats.tabular.date_formats import fits
@@ -108,16 +108,17 @@ class Plan:
     ) -> None:
         """`target` is None if it is new. A model takes native values, and converts them itself."""
         self._settings, self._is_new = settings, target is None
-        self._stored = {} if target is None else _stored_types(target)
+        sample = {} if target is None else _stored_sample(target)
+        self._stored = _uniform(sample)
         self.stored_count = 0  # of documents before the import, for the warning about mismatches
         if target is not None:
             with advisory():
                 self.stored_count = target._estimated_count()
-        # Most files cannot express a native type. Any other stored type may stem from one bad cell.
+        # Most files cannot express a native type. Other strings may stem from one bad cell.
         types = {
             name: TargetType(type, "documents")
             for name, type in self._stored.items()
-            if type in NATIVE_TYPES
+            if type in NATIVE_TYPES or (type == "string" and are_codes(sample[name].texts))
         }
         if target is not None:
             types |= _declared_types(target)
@@ -328,14 +329,14 @@ def _declared_types(collection: Collection) -> dict[str, TargetType]:
     }
 
 
-def _stored_types(collection: Collection) -> dict[str, str]:
-    """Return the types on which the first documents agree."""
+def _stored_sample(collection: Collection) -> dict[str, _Values]:
+    """Return the values of the first documents, by field."""
     sample: dict[str, _Values] = {}
     with advisory():
         for document in collection.scan(limit=DOCUMENTS_SAMPLED):
             for name, value in islice(document.fields.items(), COLUMNS_MAX):
                 sample.setdefault(name, _Values()).add(value)
-    return _uniform(sample)
+    return sample
 
 
 def _uniform(columns: Mapping[str, _Values]) -> dict[str, str]:

@@ -248,7 +248,7 @@ class Column:
         elif type == "string" and options.stored_type(self.name) and self.is_numeric():
             advice = types_option(self.name, "auto")
             decision = self._strings_with_remedy(
-                f"an earlier file has strings. To convert it, use {advice}"
+                f"the stored documents or earlier files have strings. To convert it, use {advice}"
             )
         elif type != "auto":
             decision = Decision(type)

@@ -58,6 +58,18 @@ def _for_amounts(name: str, texts: list[str], markers: list[str], options: ReadO
     return types_option(name, "decimal" if options.native_types else "float")
 
 
+def are_codes(sample: Iterable[str]) -> bool:
+    """Return whether most texts are no amounts or dates, so that no bad cell made them strings."""
+    texts = [text for text in map(str.strip, sample) if text and not is_null_marker(text)]
+    codes = [
+        text
+        for text in texts
+        if _CODE.fullmatch(text) or (amount_shape(text) == TEXT and not _SIDE.fullmatch(text))
+        if not _DAY.match(text)
+    ]
+    return 2 * len(codes) > len(texts)
+
+
 def are_iso_dates(texts: Sequence[str]) -> bool:
     """Return whether the texts have the form in which dates are stored without native types."""
     return bool(texts) and all(iso_shape(text).kind == "iso" for text in texts)
