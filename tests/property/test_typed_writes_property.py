@@ -110,6 +110,11 @@ def as_json(value):
     return vars(value) if isinstance(value, Home) else str(value)
 
 
+def without_password(fields):
+    """Leave out the field that only the subclass declares."""
+    return {name: each for name, each in fields.items() if name.lower() != "password"}
+
+
 def without_nulls(fields):
     """A missing field and None are the same to reads and queries."""
     return {name: each for name, each in fields.items() if each is not None}
@@ -228,10 +233,11 @@ class Scene:
         assert body == jobs.get(id).body
         assert body == self.model(**{name: getattr(body, name) for name in self.specs} | inputs)
         self.mirror.put("m", body)
-        assert without_nulls(self.db.queue("jobs").get(id).body) == self.stored(self.mirror, "m")
+        stored = without_nulls(self.db.queue("jobs").get(id).body)
+        assert without_password(stored) == self.stored(self.mirror, "m")
 
     def stored(self, typed, id):
-        return without_nulls(typed.untyped[id].to_dict())
+        return without_password(without_nulls(typed.untyped[id].to_dict()))
 
     def check(self, id):
         typed, expected = self.typed, self.expected[id]
@@ -250,7 +256,7 @@ class Scene:
 def run(library, seed, folder):
     rng = random.Random(seed)
     with velocity.open(native_types=rng.random() < 0.5) as db, warnings.catch_warnings():
-        warnings.filterwarnings("ignore", "the field 'password' is not stored")
+        warnings.filterwarnings("ignore", "the write stores the field 'password'")
         warnings.filterwarnings("ignore", "some documents .* lack the field 'note'")  # a factory
         scene = Scene(db, library, rng, folder)
         for _ in range(30):

@@ -68,3 +68,27 @@ def test_a_large_update_gives_up_early_and_batches_finish(db):
     assert lines.update_where({}, increment, batch_size=count) == count
     stored = [(each["count"], each["total"]) for each in lines.untyped.values()]
     assert stored == [(n, 10 * n) for n in range(1, count + 1)]
+
+
+@pytest.mark.slow
+def test_a_large_update_that_derives_nothing_finishes_with_a_warning(db):
+    count, plain = 3000, db.create_collection("stock")
+
+    @dataclasses.dataclass
+    class Stock:
+        count: int
+        unit: str = "kg"
+
+        def __post_init__(self):
+            if self.count < 0:
+                raise ValueError("the stock is negative")
+            if self.count == count - 1:
+                plain.update("0001", {"$inc": {"hits": 1}})
+
+    stock, decrement = db.collection("stock", type=Stock), {"$inc": {"count": -1}}
+    plain.put_many((f"{n:04}", {"count": n}) for n in range(1, count + 1))
+    with pytest.warns(velocity.UsageWarning, match="concurrent writes may change"):
+        assert stock.update_where({}, decrement) == count
+    with pytest.raises(velocity.SchemaError, match="negative"):
+        stock.update_where({}, decrement)
+    assert [each["count"] for each in plain.values()] == list(range(count))

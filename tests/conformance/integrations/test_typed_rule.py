@@ -3,6 +3,7 @@
 import dataclasses
 import enum
 import itertools
+import warnings
 from datetime import date
 from decimal import Decimal
 from typing import Annotated, Any
@@ -73,7 +74,7 @@ def db(scratch):
     return scratch.open()
 
 
-def test_an_undeclared_field_is_not_stored(db):
+def test_an_undeclared_field_warns_before_the_write(db):
     users, sign_up = db.create_collection("c", type=User), SignUp(email="A", password="secret")
     users.put("a", User(email="a"))
     for write in (
@@ -85,12 +86,35 @@ def test_an_undeclared_field_is_not_stored(db):
         lambda: users.update_where({}, {"$set": sign_up}, exclude_unset=False),
         lambda: users.compare_and_swap("a", {"email": "a"}, sign_up),
     ):
-        with pytest.warns(UsageWarning, match="'password' is not stored") as caught:
-            write()
-        assert len(caught) == 1
-    assert {(*sorted(each), each["email"]) for each in users.untyped.values()} == {
-        ("email", "token", "a")
-    }
+        with warnings.catch_warnings():
+            warnings.simplefilter("error", UsageWarning)
+            with pytest.raises(UsageWarning, match="stores the field 'password'"):
+                write()
+    assert [sorted(each) for each in users.untyped.values()] == [["email", "token"]]
+
+
+@pytest.mark.parametrize(
+    "write",
+    [
+        lambda users, value: users.put("a", value),
+        lambda users, value: users.put_many({"a": value.model_dump()}),
+        lambda users, value: users.update("a", value, exclude_unset=True),
+        lambda users, value: users.update_where({}, {"$set": value}, exclude_unset=False),
+        lambda users, value: users.compare_and_swap("a", {"email": "b"}, value),
+    ],
+    ids=["put", "dict", "update", "update_where", "swap"],
+)
+def test_a_subclass_is_read_back_through_its_own_handle(db, write):
+    class Admin(User):
+        role: str
+
+    users = db.create_collection("c", type=User)
+    users.put("a", User(email="b"))
+    with pytest.warns(UsageWarning, match="stores the field 'role'") as caught:
+        write(users, Admin(email="A", role="root"))
+    assert len(caught) == 1
+    admin = db.collection("c", type=Admin)["a"]
+    assert (admin.email, admin.role) == ("a", "root")
 
 
 def test_an_update_that_names_an_undeclared_field_stores_it_with_a_warning(db):
@@ -262,7 +286,7 @@ def test_a_missing_optional_field_stays_missing(db):
     assert shared["a"].limit == 1
 
 
-def test_no_operator_stores_the_fields_of_a_subclass(db):
+def test_each_operator_stores_the_fields_of_a_subclass_with_a_warning(db):
     @dataclasses.dataclass
     class Secret(Line):
         password: str = "secret"
@@ -277,9 +301,10 @@ def test_no_operator_stores_the_fields_of_a_subclass(db):
         lambda: carts.update("a", {"lines": [Secret(1)]}),
         lambda: lines.update("a", {"$setOnInsert": Secret(1)}, upsert=True),
     ):
-        with pytest.warns(UsageWarning, match="password' is not stored"):
+        with pytest.warns(UsageWarning, match="stores the field '(lines.)?password'"):
             write()
-    assert carts.untyped["a"]["lines"] == [lines.untyped["a"]] == [{"count": 1, "total": 10}]
+    stored = {"count": 1, "total": 10, "password": "secret"}
+    assert carts.untyped["a"]["lines"] == [lines.untyped["a"]] == [stored]
 
 
 def test_a_property_that_raises_leaves_the_rule_in_force(db):
@@ -289,9 +314,9 @@ def test_a_property_that_raises_leaves_the_rule_in_force(db):
             return 1 / 0
 
     players = db.create_collection("c", type=Player)
-    with pytest.warns(UsageWarning, match="raised ZeroDivisionError|'password' is not stored"):
-        players.put("a", {"email": "A", "password": "secret"})
-    assert players.untyped["a"] == {"email": "a", "token": str(players["a"].token)}
+    with pytest.warns(UsageWarning, match="raised ZeroDivisionError|stores the field 'note'"):
+        players.put("a", {"email": "A", "note": 1})
+    assert players.untyped["a"] == {"email": "a", "token": str(players["a"].token), "note": 1}
 
 
 def test_the_rows_of_a_table_are_validated_first(db):
@@ -328,7 +353,7 @@ def test_a_validator_protects_a_unique_index(db):
 
 
 @pytest.mark.needs("unique_indexes")
-def test_a_unique_index_on_the_strings_of_decimals_is_rejected(db):
+def test_a_unique_index_on_the_strings_of_decimals_warns(db):
     class Item(BaseModel):
         sku: str = ""
         size: Decimal
@@ -336,8 +361,9 @@ def test_a_unique_index_on_the_strings_of_decimals_is_rejected(db):
 
     items = db.create_collection("c", type=Item, native_types=False)
     for fields, where in ("size", None), (["sku", "-size"], None), ("sku", {"size": Decimal(1)}):
-        with pytest.raises(SchemaError, match="cannot compare 'size' by value"):
-            items.create_index(fields, unique=True, where=where)
+        with pytest.warns(UsageWarning, match="cannot compare 'size' by value"):
+            items.create_index(fields, unique=True, where=where, name="checked")
+        items.drop_index("checked")
     items.create_index("price", unique=True)
     items.add({"size": 1, "price": "1.0"})
     with pytest.raises(UniqueError):

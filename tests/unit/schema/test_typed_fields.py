@@ -178,7 +178,7 @@ def test_instances_of_other_models(make):
     pages.update("a", Patch(url="https://a.com", day=None), exclude_unset=False)
     assert pages["a"] == Page(n=5, url="https://a.com", email="patched")
     pages.put("b", Visit())
-    with pytest.warns(UsageWarning, match="'logins' is not stored"):
+    with pytest.warns(UsageWarning, match="stores the field 'logins'"):
         pages.put("b", Account())
 
 

@@ -42,7 +42,7 @@ def coerced(place: Place, value: Any, assigned: bool = False) -> Any:
             return {name: coerced(place.values, each, assigned) for name, each in value.items()}
         return stored_object(place, value, assigned)
     if assigned and place.names and not place.in_pydantic and fields_of(value) is not None:
-        return place.declared_part(place.encode(value))  # it may be of a subclass
+        return place.encode(value)  # it may be of a subclass
     if value is None or not place.classes or is_pydantic(type(value)):
         return value
     if place.form.native_types:

@@ -16,6 +16,7 @@ from velocity.py.schema.stored import codec_of, is_pydantic
 
 Path = tuple[Any, ...]  # stored names, keys and positions
 
+_MISSING = object()
 _SEQUENCES = (list, tuple, deque)
 
 
@@ -46,6 +47,11 @@ class Difference(NamedTuple):
     def field(self) -> str:
         """The dotted path, without positions."""
         return ".".join(str(name) for name in self.path if type(name) is not int) or "root"
+
+    def is_stored_in(self, stored: Any, depth: int = 0) -> bool:
+        """Whether it is an undeclared field that the value at `depth` of its path contains."""
+        is_undeclared = self.cause is Cause.UNDECLARED
+        return is_undeclared and value_at(stored, self.path[depth:]) is not _MISSING
 
     def warn(self) -> None:
         """Issue a UsageWarning. It has no values, because they may be secret."""
@@ -78,11 +84,22 @@ _WARNINGS = {
 }
 
 
+def value_at(value: Any, path: Path) -> Any:
+    """Return a part of a stored value, or a placeholder that equals no value."""
+    for name in path:
+        try:
+            value = value[name]
+        except (LookupError, TypeError):
+            return _MISSING
+    return value
+
+
 def warn_of_ignored_field(field: str, model: type) -> None:
     """Warn of a write that stores an undeclared field."""
     warn_application(
         f"the write stores the field {field!r:.80}, which reads ignore because {model.__name__} "
-        "does not declare it. Declare the field, or write it through `untyped`"
+        "does not declare it. Remove it if it is a secret. Otherwise declare it, or write it "
+        "through `untyped`"
     )
 
 

@@ -161,18 +161,6 @@ class Place:
             if (own := names.get(name, name)) == name or own not in value
         }
 
-    def declared_part(self, value: Any) -> Any:
-        """Return a stored value without the fields, at any depth, that reads skip."""
-        if type(value) is list and self.has_models:
-            return [self.element.declared_part(each) for each in value]
-        if type(value) is not dict or not self.has_models:
-            return value
-        return {
-            name: self.child(name)[1].declared_part(each)
-            for name, each in value.items()
-            if not self.ignores(name)
-        }
-
     def encode(self, value: Any) -> Any:
         """Return the stored form of a value, or of a list's element.
 

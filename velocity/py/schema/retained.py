@@ -29,7 +29,7 @@ class Retainer:
     def merge(self, place: Place, validated: Any, given: Any, present: Any) -> Any:
         """Return the stored form `validated`, with the fields of `given` that it lacks.
 
-        An undeclared field is included only if `present` has it too.
+        Undeclared fields are included. An alias stays only if `present` has it too.
         """
         if not place.has_models or validated is given:
             return validated
@@ -43,7 +43,7 @@ class Retainer:
                     each if at is None else self.merge(place.element, each, given[at], others[at])
                     for each, at in zip(validated, origins, strict=True)
                 ]
-        if not self._has_more(place, given, present):
+        if not self._has_more(place, given):
             return validated
         warn_application(
             "a list or dict is stored as it was given, because a validator rearranges its items, "
@@ -70,23 +70,21 @@ class Retainer:
                 merged[name] = value
             elif name in validated:
                 merged[name] = self.merge(inner, validated[name], value, present.get(name))
-            elif name in present or stored in place.excluded:
+            elif name in present or place.ignores(name) or stored in place.excluded:
                 merged[name] = value
                 if stored not in given:  # it would hide the later writes to this alias
                     merged.pop(stored, None)
         return merged
 
-    def _has_more(self, place: Place, given: Any, present: Any) -> bool:
+    def _has_more(self, place: Place, given: Any) -> bool:
         """Whether a value has a field to carry over."""
         if type(given) is list:
-            pairs = zip(given, _by_position(present, len(given)))
-            return any(self._has_more(place.element, *each) for each in pairs)
-        others = _object(present)
+            return any(self._has_more(place.element, each) for each in given)
         return any(
             name in place.excluded
             or (name in place.computed and self._keeps_computed)
-            or (name in others and place.ignores(name))
-            or self._has_more(place.child(name)[1], value, others.get(name))
+            or place.ignores(name)
+            or self._has_more(place.child(name)[1], value)
             for name, value in _object(given).items()
         )
 

@@ -15,6 +15,7 @@ from velocity.py.schema.differences import (
     Difference,
     attributes_by_name,
     differences,
+    value_at,
     warn_of_ignored_field,
 )
 from velocity.py.schema.retained import Retainer, with_untouched
@@ -24,8 +25,6 @@ if TYPE_CHECKING:
     from velocity.py.schema.binding import Binding
 
 ReadStored = Callable[[str], Document | None]
-
-_MISSING = object()
 
 
 @dataclass
@@ -60,7 +59,8 @@ class ValidatedWrite:
     def of_value(self, value: Any, read_stored: ReadStored | None) -> Any:
         """Return the fields to store for the instance or the dict that was given.
 
-        Undeclared fields are left out, unless the document that `read_stored` returns has them.
+        Undeclared fields are kept, because a handle of a subclass may read them. They cause a
+        warning, unless the document that `read_stored` returns has the same values.
         """
         found = self._differences(value, self._instance)
         lost = [each for each in found if each.cause is not Cause.VALIDATION]
@@ -71,11 +71,10 @@ class ValidatedWrite:
         fields = self._retaining(self._dumped(), present)
         fields = self._stable(fields, self._binding.is_instance(value), {})
         for each in lost:
-            kept = _at(fields, each.path) if each.cause is Cause.UNDECLARED else _MISSING
-            if kept is _MISSING:
+            if not each.is_stored_in(fields):
                 each.warn()
             elif each.path[0] not in self._declared.names:
-                if not values_equal(kept, _at(stored, each.path)):
+                if not values_equal(value_at(fields, each.path), value_at(stored, each.path)):
                     warn_of_ignored_field(each.field, each.read)
         return fields
 
@@ -157,7 +156,7 @@ class ValidatedWrite:
             )
         unstable = [each for path, each in changes.items() if path not in volatile]
         for each in unstable:
-            if not values_equal(_at(given, each.path[:1]), _at(old, each.path[:1])):
+            if not values_equal(value_at(given, each.path[:1]), value_at(old, each.path[:1])):
                 self._report(each, is_validated)
         if type(fields) is not dict or type(given) is not dict:  # the body of a job
             return given
@@ -191,12 +190,3 @@ class ValidatedWrite:
 
     def _read(self, fields: Any) -> Any:
         return self._binding._read_back(self._id, self._version, copied(fields))  # it may modify
-
-
-def _at(value: Any, path: tuple[Any, ...]) -> Any:
-    for name in path:
-        try:
-            value = value[name]
-        except (LookupError, TypeError):
-            return _MISSING
-    return value

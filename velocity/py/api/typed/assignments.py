@@ -16,7 +16,6 @@ from velocity.py.schema.binding import Binding
 from velocity.py.schema.coercion import REJECTED
 from velocity.py.schema.differences import (
     Cause,
-    Difference,
     Path,
     differences,
     fields_for,
@@ -64,7 +63,6 @@ class Assignments:
                     self._check_path(self._root, str(path).split("."), value, ())
 
     def _check_patch(self, patch: Any, exclude_unset: bool | None) -> None:
-        """The update leaves out the fields of an instance that the model lacks."""
         was_set = getattr(patch, "model_fields_set", None) if exclude_unset else None
         for name, value in (fields_for(patch, self._binding.model) or {}).items():
             if was_set is not None and name not in was_set and name in type(patch).model_fields:
@@ -73,7 +71,7 @@ class Assignments:
             if not self._is_ignored(self._root, name):
                 self._check_value(place, value, (stored,))
             elif value is not None:
-                Difference((name,), Cause.UNDECLARED, read=self._binding.model).warn()
+                warn_of_ignored_field(name, self._binding.model)
 
     def _check_path(self, place: Place, names: list[Any], value: Any, path: Path) -> None:
         for name in names:
@@ -124,5 +122,7 @@ def _check_read_back(place: Place, value: Any, path: Path, read: Reader) -> None
     is_field = place.validate is not None and not place.has_models
     is_serialized = is_field and stored != place.undeclared.encode(written)
     for each in differences(place, written, read(stored), path, is_serialized):
-        if each.cause is not Cause.VALIDATION:
+        if each.is_stored_in(stored, len(path)):
+            warn_of_ignored_field(each.field, each.read)
+        elif each.cause is not Cause.VALIDATION:
             each.warn()

@@ -54,7 +54,7 @@ from velocity.py.api.typed.documents import Id, TypedDocuments, TypedTransaction
 from velocity.py.api.typed.filters import stored_filter
 from velocity.py.api.typed.pipelines import stored_pipeline, stored_projection
 from velocity.py.api.typed.results import TypedChangeEvent, TypedSearchHit, TypedWatch
-from velocity.py.api.typed.unique import may_be_rounded, unique_index_problem
+from velocity.py.api.typed.unique import unique_index_problem
 from velocity.py.api.typed.updates import stored_array_filters
 from velocity.py.api.typed.validation import REVALIDATION, Validate, ValidatedClaim, ValidatedUpdate
 from velocity.py.api.writes.batched_writes import write_all
@@ -265,17 +265,9 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         where: Filter = None,
         name: str | None = None,
     ) -> str:
-        """Build an index on the stored values of fields. See `Collection.create_index`.
-
-        Raises:
-            SchemaError: A new unique index would compare `Decimal` values as strings.
-        """
+        """Build an index on the stored values of fields. See `Collection.create_index`."""
         where = stored_filter(self._scope, where, literal=True)
         paths = signed_fields(parse_fields(self._index_fields(fields)))
-        if unique and (problem := unique_index_problem(self._binding.root, paths, where)):
-            exists = any(each.unique and tuple(each.fields) == paths for each in self.indexes)
-            if not exists and not may_be_rounded(self._rule, self._binding.root, paths):
-                raise SchemaError(problem)
         name = self.untyped.create_index(paths, unique, where, name)
         self._read_definition()
         return name
@@ -703,13 +695,13 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
             validate = self._validator(REVALIDATION if revalidates else fields)
             create = partial(self._new_document, filter)
             compiled = ValidatedUpdate(validate, of, update, matching, filters, create=create)
-            validated = partial(validated_writes.update_matches, of, compiled)
             write: Callable[..., int]
             if is_direct:
                 write = partial(of.update_where, fields=update, **options)
             elif batch_size is None:
-                write = partial(validated, limit=limit)
+                write = partial(validated_writes.update_atomically, of, compiled, limit=limit)
             else:
+                validated = partial(validated_writes.update_matches, of, compiled)
                 write = partial(write_all, of, write=validated, size=batch_size, limit=limit)
             if not inserts:
                 return write(matching)

@@ -9,7 +9,6 @@ from typing import Any
 from velocity.py.api.typed.non_native import remedy
 from velocity.py.language.arguments import BRANCHES
 from velocity.py.schema.coercion import stored_value
-from velocity.py.schema.field_rules import FieldRule
 from velocity.py.schema.places import Place
 
 _SPELLINGS = Decimal("1.0"), Decimal("1.00")
@@ -27,13 +26,6 @@ def unique_index_problem(root: Place, fields: Iterable[str], where: Any) -> str 
                 + remedy(place, {Decimal}, "Round the field to a fixed scale in a validator")
             )
     return None
-
-
-def may_be_rounded(root: FieldRule, place: Place, fields: Iterable[str]) -> bool:
-    """Whether code of the model may give the values of these fields one spelling after all."""
-    steps = (step for path in fields for step in root.walk(path.removeprefix("-")))
-    rules = [rule for _, _, rule in steps if rule is not None]
-    return any(rule.read is None or (place.has_validators and not rule.is_plain) for rule in rules)
 
 
 def _has_spellings(place: Place) -> bool:

@@ -39,8 +39,6 @@ def stored_update(
             made[operator] = by_name(_change(scope, operator, *each) for each in changes.items())
         elif operator == "$set" and fields_of(changes) is not None:
             made[operator] = stored_fields(scope, changes, id, exclude_unset=exclude_unset)
-        elif operator == "$setOnInsert" and fields_of(changes) is not None:
-            made[operator] = scope.root.declared_part(scope.form.encode(changes))
         else:
             made[operator] = scope.plain(changes)
     return made
@@ -66,7 +64,6 @@ def stored_fields(
         return made
     else:
         if assigned:
-            made = scope.root.declared_part(made)
             made = patch_fields(binding, fields, made, exclude_unset)
         if not binding.is_instance(fields):
             made = stored_object(scope.root, made, assigned)

@@ -1,16 +1,18 @@
 """The writes of a `ValidatedUpdate`. Each requires that its documents have not changed since.
 
 Through a server, an eventual collection has no such conditions. There, the ordinary call follows
-the validation.
+the validation. It also does for an update that is too large for its conditions, provided that
+validation leaves its values unchanged.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
+from contextlib import suppress
 
 from velocity._core.document import Document
 from velocity._core.engine import CASResult
-from velocity._core.errors import ConsistencyError, MemoryLimitError
+from velocity._core.errors import ConfigError, ConflictError, ConsistencyError, MemoryLimitError
 from velocity._core.foreign import TimeToLive
 from velocity._core.limits import checked
 from velocity._core.usage import warn_application
@@ -55,10 +57,32 @@ def update_matches(
             raise
     ids = _validated_ids(collection.find(filter, limit=limit), update)
     _warn_if_corrected(collection, update)
-    if len(ids) == limit and next_batch(iter(ids), len(ids)) == ids:
-        filter = restricted(filter, ids)  # the limit could select other matches
-    changes, _, filters = update.given
-    return collection.update_where(filter, changes, limit=limit, array_filters=filters)
+    return _update_as_given(collection, update, filter, limit, ids)
+
+
+def update_atomically(
+    collection: Collection, update: ValidatedUpdate, filter: Filter, limit: int | None = None
+) -> int:
+    """Like `update_matches`, for a write that must not be split if it is too large."""
+    filter = collection._plain_filter(filter)
+    try:
+        return update_matches(collection, update, filter, limit)
+    except (ConflictError, MemoryLimitError) as error:
+        is_contended = isinstance(error, ConflictError)
+        if update.has_replaced or not (is_contended or error.code == "query_memory_limit"):
+            raise
+        before = _change_count(collection)
+        with collection.cursor(filter, limit=limit) as matches:
+            ids = _validated_ids(matches, update)
+        if update.has_replaced:
+            raise
+    if is_contended or before is None or before != _change_count(collection):
+        warn_application(
+            f"an update of {collection.name!r} was validated, but concurrent writes may change its "
+            "documents before it is applied, so that a result could be invalid. Pass a small "
+            "batch_size to avoid that"
+        )
+    return _update_as_given(collection, update, filter, limit, ids)
 
 
 def swap(collection: Collection, request: CASRequest, validate: Validate) -> CASResult:
@@ -71,6 +95,26 @@ def swap(collection: Collection, request: CASRequest, validate: Validate) -> CAS
             fields = validate(old, terms.write(old)[1])
             if (written := collection._rewrite(old, fields, request.ttl)) is not None:
                 return swap_result(True, written)
+
+
+def _update_as_given(
+    collection: Collection,
+    update: ValidatedUpdate,
+    filter: Filter,
+    limit: int | None,
+    ids: list[str],
+) -> int:
+    """Make the ordinary call, after its results have been validated for these ids."""
+    if len(ids) == limit and next_batch(iter(ids), len(ids)) == ids:
+        filter = restricted(filter, ids)  # the limit could select other matches
+    changes, _, filters = update.given
+    return collection.update_where(filter, changes, limit=limit, array_filters=filters)
+
+
+def _change_count(collection: Collection) -> int | None:
+    with suppress(ConfigError):  # MongoDB has none
+        return collection.change_count
+    return None
 
 
 def _validated_ids(documents: Iterable[Document], update: ValidatedUpdate) -> list[str]:

@@ -72,9 +72,10 @@ class ValidatedUpdate(CompiledUpdate):
 
     Attributes:
         has_corrected: Whether validation has changed a result.
+        has_replaced: Whether it has done more to one than adding fields.
     """
 
-    __slots__ = ("_create", "_validate", "has_corrected")
+    __slots__ = ("_create", "_validate", "has_corrected", "has_replaced")
 
     lease = APPLICATION_LEASE
     is_validated = True
@@ -83,7 +84,7 @@ class ValidatedUpdate(CompiledUpdate):
         """The arguments are those of `CompiledUpdate`. An upsert requires `create`."""
         super().__init__(*arguments)
         self._validate, self._create = validate, create
-        self.has_corrected = False
+        self.has_corrected = self.has_replaced = False
 
     def new_document(self, filter: Filter) -> Document:
         assert self._create is not None
@@ -93,7 +94,10 @@ class ValidatedUpdate(CompiledUpdate):
         kind, changed = super().write_of(document)
         fields = {**document.to_dict(), **changed} if kind == "update" else changed
         validated = self._validate(document, fields)
-        self.has_corrected |= not values_equal(validated, fields)
+        if not values_equal(validated, fields):
+            self.has_corrected = True
+            kept = {name: validated.get(name) for name in fields}
+            self.has_replaced |= not values_equal(kept, fields)
         return "rewrite", validated
 
     def apply(self, document: Document, ttl: TimeToLive | None) -> Document | None:

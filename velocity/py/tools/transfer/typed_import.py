@@ -120,7 +120,7 @@ class _Model:
         if not typed.untyped.native_types:
             others = non_native_value(others)
         given = stored_object(self._root, declared, False) | others
-        # As the replaced document, the row makes the write keep the fields that the model lacks.
+        # As the replaced document, the row prevents warnings of the fields that the model lacks.
         replaced = partial(Document, fields=given)
         return dict(typed._binding.fields(typed.name, id, given, typed._declared, False, replaced))
 
