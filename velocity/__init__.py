@@ -134,7 +134,7 @@ if TYPE_CHECKING:
     from velocity.py.shared.ownership import delegate_ownership
     from velocity.py.tools.copying.copy import copy
 
-__version__ = "0.3.0"
+__version__ = "0.4.0"
 
 __all__ = [
     "BackupError",

@@ -118,7 +118,7 @@ def _no_snapshots() -> ConfigError:
     return ConfigError(
         "the server does not support snapshots",
         code="upgrade_required",
-        remedy="Upgrade the server, or the owner of the data directory, to a release after 0.3.0",
+        remedy="Upgrade the server, or the owner of the data directory, to 0.4.0 or later",
     )
 
 
