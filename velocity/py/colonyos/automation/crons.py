@@ -14,6 +14,7 @@ from velocity.py.colonyos.storage.documents import (
     insert_large_once,
     remove_where,
 )
+from velocity.py.colonyos.storage.records import StoredForm
 from velocity.py.colonyos.storage.removals import (
     remove_matching,
 )
@@ -27,20 +28,7 @@ from velocity.py.colonyos.storage.store import (
 )
 from velocity.py.colonyos.types.automation import Cron
 
-_STORED = (
-    "initiatorid",
-    "initiatorname",
-    "colonyname",
-    "name",
-    "cronexpression",
-    "interval",
-    "random",
-    "nextrun",
-    "lastrun",
-    "workflowspec",
-    "prevprocessgraphid",
-    "waitforprevprocessgraph",
-)
+_STORED = StoredForm(Cron, "cronid", "checkerperiod")
 
 
 class Crons(Store):
@@ -159,14 +147,12 @@ def cron_document(data: Data, cron: Cron) -> tuple[str, dict[str, Any]]:
     """Return the id and the fields of a new document. Raises SchemaError."""
     checked(cron, Cron, "cron")
     id = id_or_new(cron.cronid, "cron.cronid")
-    fields: dict[str, Any] = {name: getattr(cron, name) for name in _STORED}
-    fields["sequence"] = data.sequence.next()
-    return id, fields
+    return id, _STORED.fields(cron, sequence=data.sequence.next())
 
 
 def cron_of(document: Document) -> Cron:
     """The cron that a document holds."""
-    return Cron(cronid=document.id, **{name: document[name] for name in _STORED})
+    return _STORED.record(document, cronid=document.id)
 
 
 def _crons(data: Data, colony_name: str, count: int | None) -> list[Cron]:

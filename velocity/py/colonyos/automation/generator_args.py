@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from velocity._core.document import Document
 from velocity.py.colonyos.storage.documents import all_where, count_where, remove_where
+from velocity.py.colonyos.storage.records import StoredForm
 from velocity.py.colonyos.storage.removals import (
     remove_matching,
 )
@@ -16,6 +17,8 @@ from velocity.py.colonyos.storage.store import (
     insert_once,
 )
 from velocity.py.colonyos.types.automation import GeneratorArg
+
+_STORED = StoredForm(GeneratorArg, "id")
 
 
 class GeneratorArgs(Store):
@@ -83,18 +86,8 @@ class GeneratorArgs(Store):
 
 def arg_fields(data: Data, arg: GeneratorArg) -> dict[str, str | int]:
     """The fields of a new document for the argument, at the end of its queue."""
-    return {
-        "generatorid": arg.generatorid,
-        "colonyname": arg.colonyname,
-        "arg": arg.arg,
-        "sequence": data.sequence.next(),
-    }
+    return _STORED.fields(arg, sequence=data.sequence.next())
 
 
 def _arg(document: Document) -> GeneratorArg:
-    return GeneratorArg(
-        id=document.id,
-        generatorid=document["generatorid"],
-        colonyname=document["colonyname"],
-        arg=document["arg"],
-    )
+    return _STORED.record(document, id=document.id)

@@ -19,6 +19,7 @@ from velocity.py.colonyos.storage.documents import (
     insert_large_once,
     update_by_id,
 )
+from velocity.py.colonyos.storage.records import StoredForm
 from velocity.py.colonyos.storage.removals import (
     remove_all,
     remove_one,
@@ -35,17 +36,7 @@ from velocity.py.colonyos.storage.store import (
 )
 from velocity.py.colonyos.types.automation import Generator
 
-_STORED = (
-    "initiatorid",
-    "initiatorname",
-    "colonyname",
-    "name",
-    "workflowspec",
-    "trigger",
-    "timeout",
-    "firstpack",
-    "lastrun",
-)
+_STORED = StoredForm(Generator, "generatorid", "queuesize", "checkerperiod")
 
 
 class Generators(Store):
@@ -79,7 +70,8 @@ class Generators(Store):
         data = self._data
         checked(generator, Generator, "generator")
         try:
-            update_by_id(data.generators, generator.generatorid, _fields(generator), "generator")
+            fields = _STORED.fields(generator)
+            update_by_id(data.generators, generator.generatorid, fields, "generator")
         except UniqueError:
             raise DuplicateKeyError(f"{_named(generator)} already exists") from None
 
@@ -189,22 +181,17 @@ def generator_document(data: Data, generator: Generator) -> tuple[str, dict[str,
     """Return the id and the fields of a new document. Raises SchemaError."""
     checked(generator, Generator, "generator")
     id = id_or_new(generator.generatorid, "generator.generatorid")
-    fields = {**_fields(generator), "sequence": data.sequence.next()}
-    return id, fields
+    return id, _STORED.fields(generator, sequence=data.sequence.next())
 
 
 def generator_of(document: Document) -> Generator:
     """The generator that a document holds."""
-    return Generator(generatorid=document.id, **{name: document[name] for name in _STORED})
+    return _STORED.record(document, generatorid=document.id)
 
 
 def _generators(data: Data, colony_name: str, count: int | None) -> list[Generator]:
     found = all_where(data.generators, {"colonyname": colony_name}, "sequence", count)
     return [generator_of(each) for each in found]
-
-
-def _fields(generator: Generator) -> dict[str, Any]:
-    return {name: getattr(generator, name) for name in _STORED}
 
 
 def _named(generator: Generator) -> str:

@@ -12,6 +12,7 @@ from typing import Any
 from velocity._core.document import Document
 from velocity.py.colonyos.storage.documents import all_where, by_id, count_where, remove_where
 from velocity.py.colonyos.storage.groups import last_of_groups
+from velocity.py.colonyos.storage.records import StoredForm
 from velocity.py.colonyos.storage.removals import (
     remove_matching,
 )
@@ -28,8 +29,8 @@ from velocity.py.colonyos.storage.store import (
 )
 from velocity.py.colonyos.types.content import File, FileData, Reference
 
-_STORED = ("colonyname", "label", "name", "size", "checksum", "checksumalg")
 _PROTOCOL = "s3"  # the only one
+_STORED = StoredForm(File, "fileid", last=("ref", "sequencenr", "added"))
 
 
 class Files(Store):
@@ -211,10 +212,7 @@ def file_document(file: File) -> tuple[str, dict[str, Any]]:
     """Return the id and the fields of a new document. Raises SchemaError."""
     checked(file, File, "file")
     id = id_or_new(file.fileid, "file.fileid")
-    fields: dict[str, Any] = {name: getattr(file, name) for name in _STORED}
-    fields["ref"] = checked(file.ref, Reference, "file.ref").to_json()
-    fields.update(sequencenr=file.sequencenr, added=file.added)
-    return id, fields
+    return id, _STORED.fields(file, ref=checked(file.ref, Reference, "file.ref").to_json())
 
 
 def _revisions(data: Data, colony_name: str, label: str, name: str, most: int | None) -> list[File]:
@@ -234,13 +232,7 @@ def _newest(data: Data, colony_name: str, label: str) -> dict[str, Document]:
 
 
 def _file(document: Document) -> File:
-    return File(
-        fileid=document.id,
-        sequencenr=document["sequencenr"],
-        added=document["added"],
-        ref=_reference(document),
-        **{name: document[name] for name in _STORED},
-    )
+    return _STORED.record(document, fileid=document.id, ref=_reference(document))
 
 
 def _file_data(document: Document) -> FileData:

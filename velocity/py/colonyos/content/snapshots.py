@@ -13,6 +13,7 @@ from velocity.py.colonyos.constants import ZERO_TIME
 from velocity.py.colonyos.content.file_labels import at_or_below, is_at_or_below
 from velocity.py.colonyos.identifiers import random_id
 from velocity.py.colonyos.storage.documents import all_where, count_where, first_where, remove_where
+from velocity.py.colonyos.storage.records import StoredForm
 from velocity.py.colonyos.storage.removals import (
     remove_matching,
 )
@@ -30,7 +31,7 @@ from velocity.py.colonyos.storage.store import (
 from velocity.py.colonyos.types.content import Snapshot
 
 _BY_REVISION = ["label", "name", "sequencenr"]
-_STORED = ("colonyname", "label", "name", "fileids", "added")
+_STORED = StoredForm(Snapshot, "snapshotid")
 
 
 class Snapshots(Store):
@@ -220,13 +221,11 @@ def _snapshots(data: Data, order: list[str], colony_name: str) -> list[Snapshot]
 
 
 def _fields(data: Data, snapshot: Snapshot) -> dict[str, Any]:
-    fields: dict[str, Any] = {name: getattr(snapshot, name) for name in _STORED}
-    fields["sequence"] = data.sequence.next()
-    return fields
+    return _STORED.fields(snapshot, sequence=data.sequence.next())
 
 
 def _snapshot(document: Document) -> Snapshot:
-    return Snapshot(snapshotid=document.id, **{name: document[name] for name in _STORED})
+    return _STORED.record(document, snapshotid=document.id)
 
 
 def _named(snapshot: Snapshot) -> str:

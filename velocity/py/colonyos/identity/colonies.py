@@ -10,6 +10,7 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.errors import DuplicateKeyError, UniqueError
 from velocity.py.colonyos.identity.colony_removal import remove_colony
+from velocity.py.colonyos.storage.records import StoredForm
 from velocity.py.colonyos.storage.store import (
     Data,
     Store,
@@ -21,6 +22,8 @@ from velocity.py.colonyos.storage.store import (
 )
 from velocity.py.colonyos.types.identity import Colony
 from velocity.py.values.ids import new_id
+
+_STORED = StoredForm(Colony)
 
 
 class Colonies(Store):
@@ -130,9 +133,8 @@ def colony_document(data: Data, colony: Colony) -> tuple[str, dict[str, Any]]:
     """Return the id and the fields of a new document. Raises SchemaError."""
     checked(colony, Colony, "colony")
     id = id_or_new(colony.colonyid, "colony.colonyid")
-    fields = {"colonyid": id, "name": colony.name, "sequence": data.sequence.next()}
-    return new_id(), fields
+    return new_id(), _STORED.fields(colony, colonyid=id, sequence=data.sequence.next())
 
 
 def _colony(document: Document) -> Colony:
-    return Colony(colonyid=document["colonyid"], name=document["name"])
+    return _STORED.record(document)

@@ -15,6 +15,7 @@ from velocity.py.colonyos.constants import APPROVED, PENDING, REJECTED, UNREGIST
 from velocity.py.colonyos.identity.handover import hand_over, remove_executors
 from velocity.py.colonyos.identity.unique_ids import change_id, move_automation, take_id
 from velocity.py.colonyos.storage.heartbeats import last_heartbeat
+from velocity.py.colonyos.storage.records import StoredForm
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import (
     Data,
@@ -31,6 +32,7 @@ from velocity.py.values.ids import new_id
 
 REGISTERED = {"state": {"$ne": UNREGISTERED}}
 _KEPT = ("requirefuncreg", "sequence")  # when a removed executor is registered again
+_STORED = StoredForm(Executor, last=("colonyname", "executorname", "requirefuncreg"))
 
 
 class Executors(Store):
@@ -343,22 +345,13 @@ def executor_document(data: Data, executor: Executor) -> tuple[str, dict[str, An
     checked(executor, Executor, "executor")
     id = id_or_new(executor.executorid, "executor.executorid")
     check_texts(colonyname=executor.colonyname, executorname=executor.executorname)
-    fields = {
-        "executorid": id,
-        "executortype": executor.executortype,
-        "state": executor.state,
-        "commissiontime": executor.commissiontime,
-        "lastheardfromtime": executor.lastheardfromtime,
-        "locationname": executor.locationname,
-        "capabilities": _capabilities_text(executor.capabilities),
-        "allocations": _allocations_text(executor.allocations),
-        "blueprintid": executor.blueprintid,
-        "blueprintgen": executor.blueprintgen,
-        "colonyname": executor.colonyname,
-        "executorname": executor.executorname,
-        "requirefuncreg": executor.requirefuncreg,
-        "sequence": data.sequence.next(),
-    }
+    fields = _STORED.fields(
+        executor,
+        executorid=id,
+        capabilities=_capabilities_text(executor.capabilities),
+        allocations=_allocations_text(executor.allocations),
+        sequence=data.sequence.next(),
+    )
     return new_id(), fields
 
 
@@ -443,18 +436,9 @@ def _allocations_text(allocations: Allocations) -> str:
 
 def executor_of(data: Data, document: Document) -> Executor:
     """The executor that a document holds."""
-    return Executor(
-        executorid=document["executorid"],
-        executortype=document["executortype"],
-        executorname=document["executorname"],
-        colonyname=document["colonyname"],
-        state=document["state"],
-        requirefuncreg=document["requirefuncreg"],
-        commissiontime=document["commissiontime"],
+    return _STORED.record(
+        document,
         lastheardfromtime=last_heartbeat(data, document),
-        locationname=document["locationname"],
         capabilities=Capabilities.from_json(document["capabilities"]),
         allocations=Allocations.from_json(document["allocations"]),
-        blueprintid=document["blueprintid"],
-        blueprintgen=document["blueprintgen"],
     )

@@ -7,6 +7,7 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.errors import NotFoundError
 from velocity.py.colonyos.serialization.json_values import read_json, write_json
+from velocity.py.colonyos.storage.records import StoredForm
 from velocity.py.colonyos.storage.removals import (
     remove_matching,
 )
@@ -23,6 +24,8 @@ from velocity.py.colonyos.storage.store import (
     insert_once,
 )
 from velocity.py.colonyos.types.identity import Function, FunctionArg
+
+_STORED = StoredForm(Function, "functionid")
 
 
 class Functions(Store):
@@ -242,39 +245,10 @@ def _fields(function: Function) -> dict[str, Any]:
     checked(function, Function, "function")
     for arg in checked(function.args, list, "function.args"):
         checked(arg, FunctionArg, "each item of function.args")
-    return {
-        "executorname": function.executorname,
-        "executortype": function.executortype,
-        "colonyname": function.colonyname,
-        "funcname": function.funcname,
-        "description": function.description,
-        "args": write_json([arg.to_dict() for arg in function.args], "function.args"),
-        "counter": function.counter,
-        "minwaittime": function.minwaittime,
-        "maxwaittime": function.maxwaittime,
-        "minexectime": function.minexectime,
-        "maxexectime": function.maxexectime,
-        "avgwaittime": function.avgwaittime,
-        "avgexectime": function.avgexectime,
-        "locationname": function.locationname,
-    }
+    args = write_json([arg.to_dict() for arg in function.args], "function.args")
+    return _STORED.fields(function, args=args)
 
 
 def _function(document: Document) -> Function:
-    return Function(
-        functionid=document.id,
-        executorname=document["executorname"],
-        executortype=document["executortype"],
-        colonyname=document["colonyname"],
-        funcname=document["funcname"],
-        description=document["description"],
-        args=[FunctionArg.read(arg, True) for arg in read_json(document["args"], "args")],
-        counter=document["counter"],
-        minwaittime=document["minwaittime"],
-        maxwaittime=document["maxwaittime"],
-        minexectime=document["minexectime"],
-        maxexectime=document["maxexectime"],
-        avgwaittime=document["avgwaittime"],
-        avgexectime=document["avgexectime"],
-        locationname=document["locationname"],
-    )
+    args = [FunctionArg.read(arg, True) for arg in read_json(document["args"], "args")]
+    return _STORED.record(document, functionid=document.id, args=args)

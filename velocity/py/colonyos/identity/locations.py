@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Any
 
 from velocity._core.document import Document
+from velocity.py.colonyos.storage.records import StoredForm
 from velocity.py.colonyos.storage.removals import (
     remove_matching,
 )
@@ -23,6 +24,8 @@ from velocity.py.colonyos.storage.store import (
 )
 from velocity.py.colonyos.types.identity import Location
 from velocity.py.values.ids import new_id
+
+_STORED = StoredForm(Location)
 
 
 class Locations(Store):
@@ -111,24 +114,8 @@ def location_document(data: Data, location: Location) -> tuple[str, dict[str, An
     """Return the id and the fields of a new document. Raises SchemaError."""
     checked(location, Location, "location")
     id = id_or_new(location.locationid, "location.locationid")
-    fields = {
-        "locationid": id,
-        "name": location.name,
-        "colonyname": location.colonyname,
-        "description": location.description,
-        "long": location.long,
-        "lat": location.lat,
-        "sequence": data.sequence.next(),
-    }
-    return new_id(), fields
+    return new_id(), _STORED.fields(location, locationid=id, sequence=data.sequence.next())
 
 
 def _location(document: Document) -> Location:
-    return Location(
-        locationid=document["locationid"],
-        name=document["name"],
-        colonyname=document["colonyname"],
-        description=document["description"],
-        long=document["long"],
-        lat=document["lat"],
-    )
+    return _STORED.record(document)

@@ -12,6 +12,7 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.errors import DuplicateKeyError, UniqueError
 from velocity.py.colonyos.identity.unique_ids import change_id, take_id
+from velocity.py.colonyos.storage.records import StoredForm
 from velocity.py.colonyos.storage.removals import (
     remove_matching,
 )
@@ -27,6 +28,8 @@ from velocity.py.colonyos.storage.store import (
 )
 from velocity.py.colonyos.types.identity import User
 from velocity.py.values.ids import new_id
+
+_STORED = StoredForm(User)
 
 
 class Users(Store):
@@ -164,22 +167,8 @@ def user_document(data: Data, user: User) -> tuple[str, dict[str, Any]]:
     """Return the id and the fields of a new document. Raises SchemaError."""
     checked(user, User, "user")
     id = id_or_new(user.userid, "user.userid")
-    fields = {
-        "colonyname": user.colonyname,
-        "userid": id,
-        "name": user.name,
-        "email": user.email,
-        "phone": user.phone,
-        "sequence": data.sequence.next(),
-    }
-    return new_id(), fields
+    return new_id(), _STORED.fields(user, userid=id, sequence=data.sequence.next())
 
 
 def _user(document: Document) -> User:
-    return User(
-        colonyname=document["colonyname"],
-        userid=document["userid"],
-        name=document["name"],
-        email=document["email"],
-        phone=document["phone"],
-    )
+    return _STORED.record(document)
