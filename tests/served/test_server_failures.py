@@ -36,7 +36,7 @@ from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.rpc.dispatch import handle_call, handle_documents
 from velocity.py.rpc.session import Session
 from velocity.py.server import serving
-from velocity.py.server.sockets import Listener
+from velocity.py.server.sockets import ListeningSocket
 from velocity.py.server.welcome import welcome
 from velocity.py.wire.addresses import address_of
 from velocity.py.wire.frames import APPLY, CALL, ERROR, HELLO, MORE, RESULT, WELCOME, FramedSocket
@@ -182,7 +182,7 @@ def test_server_that_stops_during_the_handshake_is_skipped(db, tmp_path):
             channel.receive()
             channel.send(0, ERROR, STOP_NOTICE)
 
-    first, second = Listener(address_of(f"unix:{tmp_path}/a")), serve(db, tmp_path / "b")
+    first, second = ListeningSocket(address_of(f"unix:{tmp_path}/a")), serve(db, tmp_path / "b")
     with first.socket as listener, contextlib.closing(second):
         listener.setblocking(True)
         stopping = threading.Thread(target=refuse, args=(listener,))
@@ -204,7 +204,7 @@ class Unreliable:
     """A server that applies the first write it gets, and disconnects without a reply."""
 
     def __init__(self, db, path):
-        self.listener = Listener(address_of(f"unix:{path}")).socket
+        self.listener = ListeningSocket(address_of(f"unix:{path}")).socket
         self.db, self.calls, self.path, self.stopping = db, 0, path, threading.Event()
         self.thread = threading.Thread(target=self.run)
         self.thread.start()

@@ -23,7 +23,7 @@ from support.colonyos.waits import LONG, waiting_site
 from support.waiting import DEADLINE, eventually, wait_until_set
 from velocity.colonyos import WAITING, FunctionSpec, Process
 from velocity.py.colonyos.server.application import serving
-from velocity.py.colonyos.server.listener import Listener
+from velocity.py.colonyos.server.listener import BoundSocket
 from velocity.py.colonyos.server.settings import ServerSettings
 from velocity.py.colonyos.server.thread import in_thread
 from velocity.py.tls.certificates import HTTPSCertificate
@@ -84,7 +84,7 @@ def dial(request, adapter, tmp_path, stack):
         tls = HTTPSCertificate(files.cert, files.key, "API").context
         trust = ssl.create_default_context(cafile=files.ca)
     settings = ServerSettings(request_max=1 << 20, shutdown_timeout=1)
-    with in_thread(serving(adapter, settings, Listener("127.0.0.1", 0, tls))) as port:
+    with in_thread(serving(adapter, settings, BoundSocket("127.0.0.1", 0, tls))) as port:
         yield partial(Peer, stack, port, trust)
 
 

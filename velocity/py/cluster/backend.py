@@ -34,7 +34,7 @@ from velocity.py.config.settings import Config
 from velocity.py.runtime.threads import in_greenlet
 from velocity.py.server.clients import NodeHooks
 from velocity.py.server.serving import Server
-from velocity.py.server.sockets import Listener
+from velocity.py.server.sockets import ListeningSocket
 from velocity.py.wire.addresses import address_of
 
 REPLICA_SETTINGS = (
@@ -58,7 +58,7 @@ class NodeBackend(ConsistencyRouter):
             remove_temporary(directory)
             bootstrap(self.engine, config, cluster)
             settings = {name: getattr(config, name) for name in REPLICA_SETTINGS}
-            listener = Listener(address_of(cluster.listen))
+            listener = ListeningSocket(address_of(cluster.listen))
             try:
                 self.node = ManagedNode(
                     cluster, directory, settings_in(config), settings, self.engine
@@ -92,7 +92,7 @@ class NodeBackend(ConsistencyRouter):
             self.close()
             raise
 
-    def _start(self, cluster: ClusterConfig, listener: Listener) -> None:
+    def _start(self, cluster: ClusterConfig, listener: ListeningSocket) -> None:
         """Serve clients and other nodes, and join the cluster."""
         node, timeout = self.node, self._config.timeout
         self.eventual.backend.resume_fills()
@@ -120,7 +120,7 @@ class NodeBackend(ConsistencyRouter):
         node.start_thread("names", self._names.run)
         node.start_thread("upkeep", Upkeep(self.replicated).run)
 
-    def serve_clients(self, listener: Listener) -> Server:
+    def serve_clients(self, listener: ListeningSocket) -> Server:
         """Serve clients, but not other nodes, on a further socket. The caller closes the server."""
         return Server(VelocityDB(backend=self), [listener], node=self._hooks._replace(link=None))
 

@@ -110,7 +110,7 @@ def _commit_all(
     log.sync()
 
 
-class Position(NamedTuple):
+class LastEntry(NamedTuple):
     """The last entry that a node has. Within a cluster, a greater (term, index) is newer."""
 
     node_id: str
@@ -120,7 +120,7 @@ class Position(NamedTuple):
     diverged: bool
 
 
-def position_of(directory: str) -> Position:
+def position_of(directory: str) -> LastEntry:
     """Read how up to date a stopped node is, without changing its directory.
 
     Raises ConfigError unless it is a node's directory, and DatabaseLockedError if in use.
@@ -142,7 +142,7 @@ def position_of(directory: str) -> Position:
             last = max(last, (meta[APPLIED]["term"], meta[APPLIED]["index"]))
             members = meta[MEMBERS].to_dict()
     diverged = any(base.get("diverged", ()))
-    return Position(base["node"], Members.from_dict(members).cluster, *last, diverged)
+    return LastEntry(base["node"], Members.from_dict(members).cluster, *last, diverged)
 
 
 def _open(directory: str, part: str) -> VelocityDB:

@@ -43,7 +43,7 @@ from velocity.py.external.pending import (
 )
 from velocity.py.external.primitives import CatalogEntry, Record, Storage
 from velocity.py.external.recent_writes import RecentWrites
-from velocity.py.external.schema_changes import Job
+from velocity.py.external.schema_changes import SchemaChangeJob
 from velocity.py.external.stage import StagePool
 from velocity.py.language.arguments import sort_of
 from velocity.py.records.enums import Consistency
@@ -126,7 +126,7 @@ class StorageBackend(Storage, Backend):
     )
     collection_type = StorageCollection
     _scan_type = reads.StorageScan
-    _job_type = Job
+    _job_type = SchemaChangeJob
 
     def __init__(self, options: ConnectOptions) -> None:
         super().__init__()

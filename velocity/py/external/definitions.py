@@ -1,7 +1,7 @@
 """Changes a collection's schema and indexes while other threads and processes write to it.
 
-One caller at a time holds the collection's lease and runs a Job. The others wait until their
-change has been made or rejected, or until they get the lease.
+One caller at a time holds the collection's lease and runs a SchemaChangeJob. The others wait until
+their change has been made or rejected, or until they get the lease.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from velocity.py.embedded.metadata import NATIVE_TYPES, Metadata, read_metadata,
 from velocity.py.external.leases import LeaseLost, State
 from velocity.py.external.pending import FILLING, metadata_of, packed_definition
 from velocity.py.external.rejections import Waiter, sharing_rejection
-from velocity.py.external.schema_changes import Job
+from velocity.py.external.schema_changes import SchemaChangeJob
 from velocity.py.external.stage import Stage
 
 if TYPE_CHECKING:
@@ -46,7 +46,7 @@ def run_job(
     backend: StorageBackend,
     collection: Collection,
     call: str,
-    work: Callable[[Job], bool],
+    work: Callable[[SchemaChangeJob], bool],
     is_needed: Callable[[State | None], bool] = lambda _: True,
 ) -> None:
     """Repeat `work` under the collection's lease until it returns True, or is not needed."""
@@ -96,7 +96,7 @@ def alter(
         is_unfinished = lease is not None and lease["call"] == call
         return is_unfinished or changed(old) != old or (call == EVOLVE and FILLING in metadata)
 
-    def install(job: Job) -> bool:
+    def install(job: SchemaChangeJob) -> bool:
         old = packed_definition(job.metadata())
         if (new := changed(old)) == old:
             job.withdraw()
@@ -106,7 +106,7 @@ def alter(
         with sharing_rejection(job.lease, new):
             return job.install_checked(old, new) if check else job.install(old, new)
 
-    def work(job: Job) -> bool:
+    def work(job: SchemaChangeJob) -> bool:
         nonlocal is_installed
         is_installed = is_installed or install(job)  # never again, over a successor's definition
         if is_installed and call == EVOLVE:
@@ -129,7 +129,7 @@ def rename(backend: StorageBackend, collection: Collection, name: str) -> bool:
     """Rename a collection after its running job. Return False if the name is taken."""
     is_renamed = False
 
-    def work(job: Job) -> bool:
+    def work(job: SchemaChangeJob) -> bool:
         nonlocal is_renamed
         job.resume_fill()
         job.withdraw()

@@ -19,7 +19,7 @@ from velocity.py.external.loading import check_indexable
 from velocity.py.external.pending import LEASE, MIGRATIONS, PENDING, metadata_of
 from velocity.py.external.primitives import CatalogEntry, Change
 from velocity.py.external.reads import pages
-from velocity.py.external.schema_changes import Job
+from velocity.py.external.schema_changes import SchemaChangeJob
 from velocity.py.schema.migration import TypeMigration
 
 if TYPE_CHECKING:
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 def migrate(backend: StorageBackend, collection: Collection, types: Mapping[str, str]) -> None:
     attempts = Attempts("migrate_types", most=ATTEMPTS_MAX)
 
-    def work(job: Job) -> bool:
+    def work(job: SchemaChangeJob) -> bool:
         attempts.begin()
         job.resume_fill()
         return _attempt(backend, collection, types)

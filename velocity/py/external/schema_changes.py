@@ -1,4 +1,4 @@
-"""Job: the steps of a change of a definition, which run under the collection's lease."""
+"""SchemaChangeJob: the steps of a change of a definition, run under the collection's lease."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ Edit = Callable[[Metadata], "Metadata | None"]
 Steps = Iterator[tuple[Sequence[Record], bytes]]  # pages, each with the position after it
 
 
-class Job:
+class SchemaChangeJob:
     """The steps on the storage primitives. A backend may override them to do less in the client."""
 
     def __init__(self, backend: StorageBackend, collection: Collection, call: str) -> None:

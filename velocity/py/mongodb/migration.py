@@ -30,7 +30,7 @@ from velocity.py.external.leases import Lease
 from velocity.py.external.loading import check_indexable
 from velocity.py.external.pending import PENDING, definition_of
 from velocity.py.external.reads import pages
-from velocity.py.external.schema_changes import Job
+from velocity.py.external.schema_changes import SchemaChangeJob
 from velocity.py.mongodb.definitions.catalog import CACHE_MAX
 from velocity.py.mongodb.definitions.definition import Definition, first_definition
 from velocity.py.mongodb.layout import SEALED
@@ -47,7 +47,7 @@ if TYPE_CHECKING:
 def migrate_types(backend: MongoBackend, collection: Collection, types: Mapping[str, str]) -> None:
     """Backend.migrate_types. An invalid value is usually found before any write is blocked."""
 
-    def work(job: Job) -> bool:
+    def work(job: SchemaChangeJob) -> bool:
         job.resume_fill()
         job.withdraw()
         return _attempt(backend, collection, types, job.lease)

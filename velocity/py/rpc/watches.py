@@ -22,7 +22,7 @@ RETENTION = 10.0  # seconds
 _retained: dict[Any, Wait] = {}  # by engine; ends the retention early
 _lock = native_lock()  # guards _retained
 
-Position = tuple[int, int | None]  # sequence number, and position in the batch or None
+SentPosition = tuple[int, int | None]  # sequence number, and position in the batch or None
 # The events, the sequence number read, the new position, and any summaries of earlier events.
 Changes = tuple[Any, ...]
 
@@ -39,7 +39,7 @@ class ServedWatch(Watch):
         super().__init__(collection, filter, since)
         collection._backend.report_watch(self)
         self.collection = collection
-        self.position: Position | None = None  # of the last change sent to the client
+        self.position: SentPosition | None = None  # of the last change sent to the client
 
 
 class WatchRequest:

@@ -39,7 +39,7 @@ from velocity.py.server.clients import Client, Clients, NodeHooks, connection_li
 from velocity.py.server.idle_watches import IdleWatches
 from velocity.py.server.limits import RunningQueries
 from velocity.py.server.prepared_queries import PreparedQueries
-from velocity.py.server.sockets import Listener
+from velocity.py.server.sockets import ListeningSocket
 from velocity.py.server.welcome import core_welcome
 from velocity.py.tls.holder import Holder, server_at
 from velocity.py.wire.addresses import Address, address_of
@@ -77,7 +77,7 @@ class Server:
     def __init__(
         self,
         db: VelocityDB,
-        addresses: Sequence[Address | Listener],
+        addresses: Sequence[Address | ListeningSocket],
         tls: TLSConfig | None = None,
         stall_timeout: float = STALL_TIMEOUT,
         marks: memoryview | None = None,
@@ -90,7 +90,7 @@ class Server:
         self._registry = backend.admin.servers  # closing the database closes these
         self._node, self._stall_timeout = node, stall_timeout
         self._pid, self._closed = os.getpid(), False
-        self._listeners: list[Listener] = []
+        self._listeners: list[ListeningSocket] = []
         self._threads: dict[Wait, BackgroundThread] = {}
         self._lock = native_lock()  # guards _threads and _closed
         self._idle_watches = IdleWatches()
@@ -99,7 +99,9 @@ class Server:
         forwards, shared = node is not None or backend.engine.has_local_owner, marks is not None
         try:
             for each in addresses:
-                self._listeners.append(each if isinstance(each, Listener) else Listener(each))
+                self._listeners.append(
+                    each if isinstance(each, ListeningSocket) else ListeningSocket(each)
+                )
             sockets = [each.socket for each in self._listeners]
             secured = [each for each in sockets if tls and (node or each.family != socket.AF_UNIX)]
             engine, tls = None if forwards else backend.engine, tls if secured else None

@@ -23,7 +23,7 @@ BACKLOG = 512  # connections that wait to be accepted
 IN_USE = "the address is already in use. Stop the server that uses it, or choose another address"
 
 
-class Listener:
+class ListeningSocket:
     """A listening socket and, for a Unix socket, its file."""
 
     def __init__(self, address: Address) -> None:

@@ -22,7 +22,7 @@ _MONTHS = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct",
 _DAYS = ("sun", "mon", "tue", "wed", "thu", "fri", "sat")
 
 
-class Field(NamedTuple):
+class CronField(NamedTuple):
     name: str
     lowest: int
     highest: int
@@ -32,12 +32,12 @@ class Field(NamedTuple):
 
 
 FIELDS = (
-    Field("second", 0, 59),
-    Field("minute", 0, 59),
-    Field("hour", 0, 23),
-    Field("day of month", 1, 31),
-    Field("month", 1, 12, _MONTHS),
-    Field("day of week", 0, 6, _DAYS),
+    CronField("second", 0, 59),
+    CronField("minute", 0, 59),
+    CronField("hour", 0, 23),
+    CronField("day of month", 1, 31),
+    CronField("month", 1, 12, _MONTHS),
+    CronField("day of week", 0, 6, _DAYS),
 )
 _CRONTAB_FIELDS = (
     *FIELDS[1:3],
@@ -137,7 +137,7 @@ class Expression:
 
 @lru_cache(maxsize=256)
 def parse(
-    text: str, fields: Sequence[Field] = _CRONTAB_FIELDS, other_descriptors: Sequence[str] = ()
+    text: str, fields: Sequence[CronField] = _CRONTAB_FIELDS, other_descriptors: Sequence[str] = ()
 ) -> Expression:
     """Read a descriptor or these fields. Raises QueryError, which names the field that is wrong."""
     text = text.strip()
@@ -162,7 +162,7 @@ def parse(
     return Expression(second, minute, hour, day, month, weekday, either_day, is_fixed)
 
 
-def _field(text: str, field: Field) -> tuple[set[int], bool]:
+def _field(text: str, field: CronField) -> tuple[set[int], bool]:
     """The values that a field allows, and whether one of its parts is a star without a step."""
     values: set[int] = set()
     star = False
@@ -181,7 +181,7 @@ def _field(text: str, field: Field) -> tuple[set[int], bool]:
     return values, star
 
 
-def _range(part: str, field: Field) -> tuple[int, int, int, bool]:
+def _range(part: str, field: CronField) -> tuple[int, int, int, bool]:
     """Parse `*`, `n` or `n-m` with an optional /step into (first, last, step, is a star)."""
     span, slash, step_text = part.partition("/")
     step = _number(step_text, {}) if slash else 1

@@ -53,7 +53,7 @@ BEGINNING = sequence_of(FIRST_INDEX, 0), WHOLE  # the position before all change
 SEEK_PRECISION = 1024  # frames; reading that many costs less than another step of the search
 WATCH_AGAIN = "Read the collection again, then start a new change stream"
 
-Position = tuple[int, int]  # a sequence number, and a position in its call
+ChangePosition = tuple[int, int]  # a sequence number, and a position in its call
 Change = tuple[Any, ...]  # kind, id, document, version, frame and timestamp
 Deletes = dict[tuple[str, int], int]  # the position of the last delete, by id and timestamp
 
@@ -204,7 +204,7 @@ def _deletes_in(changes: Iterable[Change]) -> Deletes:
     }
 
 
-def _superseded(document: Document, position: Position) -> Document:
+def _superseded(document: Document, position: ChangePosition) -> Document:
     copy = _copied(document.id, document.to_dict(), document.version, document._times)
     return copy._as_revision(unused_stamp(repr(position).encode()))
 
@@ -226,7 +226,7 @@ class _Feed:
         self._markers: dict[int, Marker] = {}  # by frame
         self._deletes: dict[int, Deletes] = {}  # by frame
         self.pending: list[Change] = []  # changes that are read but not yet numbered
-        self.last: Position = 0, 0  # of the change before those
+        self.last: ChangePosition = 0, 0  # of the change before those
 
     def fill(self) -> None:
         """Read more changes if none is pending. None is pending afterwards at the log's end."""
@@ -254,7 +254,7 @@ class _Feed:
         while reader.sequence < frame and reader.read():
             yield from takewhile(lambda change: change[4] == frame, reader)
 
-    def is_deleted_later(self, id: str, frame: int, stamp: int, position: Position) -> bool:
+    def is_deleted_later(self, id: str, frame: int, stamp: int, position: ChangePosition) -> bool:
         """Whether the call of a pending change deletes its document after it."""
         return self._deletes[frame].get((id, stamp), 0) > position[1]
 
@@ -389,7 +389,7 @@ class ReplicaReader:
             self._changed.notify_all()
 
 
-def _start(tip: Tip, since: int | None, position: int | None) -> Position:
+def _start(tip: Tip, since: int | None, position: int | None) -> ChangePosition:
     """Return the position after which a stream begins. Requires a read barrier before it."""
     if since is None:
         return tip.applied, WHOLE

@@ -9,7 +9,7 @@ from dataclasses import replace
 from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.server.connections import Connections
 from velocity.py.colonyos.server.context import Context, open_context
-from velocity.py.colonyos.server.listener import Listener
+from velocity.py.colonyos.server.listener import BoundSocket
 from velocity.py.colonyos.server.metrics import ServerMetrics
 from velocity.py.colonyos.server.routes import Routes
 from velocity.py.colonyos.server.settings import ServerSettings
@@ -20,12 +20,12 @@ from velocity.py.colonyos.server.timers import running_timers
 async def serving(
     adapter: ColonyOSAdapter,
     settings: ServerSettings,
-    listener: Listener | None = None,
+    listener: BoundSocket | None = None,
     metrics: ServerMetrics | None = None,
 ) -> AsyncIterator[int]:
     """Serve requests while the block runs, then finish those in flight. Yields the port."""
     metrics = metrics or ServerMetrics(adapter)
-    with listener or Listener(settings.host, settings.port) as bound:
+    with listener or BoundSocket(settings.host, settings.port) as bound:
         settings = replace(settings, port=bound.port)
         async with open_context(adapter, settings) as context, running_timers(context, metrics):
             connections = Connections(bound, settings, Routes(context, metrics).handle)

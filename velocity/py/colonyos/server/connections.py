@@ -18,7 +18,7 @@ from velocity._core.loggers import child_logger
 from velocity._core.plurals import counted
 from velocity.py.colonyos.server.bodies import Bodies
 from velocity.py.colonyos.server.http_connection import Connection, Handler
-from velocity.py.colonyos.server.listener import Listener
+from velocity.py.colonyos.server.listener import BoundSocket
 from velocity.py.colonyos.server.settings import ServerSettings
 from velocity.py.platform.sockets import inherit_options
 
@@ -37,7 +37,7 @@ PLAIN_HTTP = (
 class Connections:
     """The open connections of a listener."""
 
-    def __init__(self, listener: Listener, settings: ServerSettings, handler: Handler) -> None:
+    def __init__(self, listener: BoundSocket, settings: ServerSettings, handler: Handler) -> None:
         self.is_stopping = False
         self._listener, self.settings, self.handle = listener, settings, handler
         self._loop = asyncio.get_running_loop()

@@ -12,7 +12,7 @@ from velocity.py.wire.addresses import host_and_port
 from velocity.py.wire.tcp import configure_tcp
 
 
-class Listener(socket.socket):
+class BoundSocket(socket.socket):
     """A bound socket. Clients are refused until the server starts to listen."""
 
     def __init__(self, host: str, port: int, tls: Callable[[], SSLContext] | None = None) -> None:

@@ -40,7 +40,7 @@ def _has(state: State, value: Any) -> bool:
     return isinstance(state, AddToSet) and value in state
 
 
-class Field(NamedTuple):
+class GroupField(NamedTuple):
     """An accumulated field, with its accumulator in source and compiled form."""
 
     name: str
@@ -48,19 +48,19 @@ class Field(NamedTuple):
     accumulated: Accumulated
 
 
-def _fields_of(context: Context, spec: Mapping[str, Any]) -> list[Field]:
+def _fields_of(context: Context, spec: Mapping[str, Any]) -> list[GroupField]:
     fields = []
     for name, accumulator in spec.items():
         if name != "_id":
             inner = context.at(checked_name(context.location, name)).compiler
-            fields.append(Field(name, accumulator, compile_accumulator(inner, accumulator)))
+            fields.append(GroupField(name, accumulator, compile_accumulator(inner, accumulator)))
     return fields
 
 
 class GroupAccumulators:
     """Creates, updates and finalizes the accumulator states of each group."""
 
-    def __init__(self, fields: list[Field], scope: Scope) -> None:
+    def __init__(self, fields: list[GroupField], scope: Scope) -> None:
         self._names = [field.name for field in fields]
         self._expressions = [field.accumulated.expression for field in fields]
         self._starts = [field.accumulated.start for field in fields]
@@ -136,7 +136,7 @@ class SortByCount:
         return self.result(self.group(documents))
 
 
-def _bucket_output(context: Context, spec: Mapping[str, Any]) -> list[Field]:
+def _bucket_output(context: Context, spec: Mapping[str, Any]) -> list[GroupField]:
     output = spec.get("output", {"count": {"$sum": 1}})
     inner = context.at("output")
     return _fields_of(inner, checked_mapping(inner.location, output, "a dict of accumulators"))

@@ -11,7 +11,7 @@ from velocity.py.api.writes.outcomes import preparing
 from velocity.py.embedded.metadata import unpack
 from velocity.py.external.backend import StorageBackend
 from velocity.py.external.leases import State, Store
-from velocity.py.external.schema_changes import Job, Steps, after
+from velocity.py.external.schema_changes import SchemaChangeJob, Steps, after
 from velocity.py.mongodb.definitions import ddl, positions
 from velocity.py.mongodb.definitions.definition import indexes_of
 from velocity.py.mongodb.definitions.indexes import identity, stored_index
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from velocity.py.mongodb.backend import MongoBackend
 
 
-class MongoJob(Job):
+class MongoJob(SchemaChangeJob):
     backend: MongoBackend
 
     @staticmethod

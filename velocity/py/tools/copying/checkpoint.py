@@ -10,7 +10,7 @@ import json
 from typing import NamedTuple
 
 from velocity.py.api.collection import Collection
-from velocity.py.tools.copying.feeds import Position
+from velocity.py.tools.copying.feeds import FeedPosition
 from velocity.py.tools.copying.ranges import Bounds
 
 
@@ -20,8 +20,8 @@ class Checkpoint(NamedTuple):
     remaining: list[Bounds]
     documents: int  # that the pass has read
     newest: tuple[int, str]  # the modification time and the id of the newest of them
-    source: Position | None  # the changes up to here are applied
-    target: Position | None  # those up to here are verified, or will be by a pass
+    source: FeedPosition | None  # the changes up to here are applied
+    target: FeedPosition | None  # those up to here are verified, or will be by a pass
 
     def encode(self) -> str:
         remaining = [(low.hex(), high and high.hex()) for low, high in self.remaining]
@@ -36,8 +36,8 @@ class Checkpoint(NamedTuple):
                 numbers=tuple(saved["numbers"]),
                 remaining=[(bound(low), high and bound(high)) for low, high in saved["remaining"]],
                 newest=tuple(saved["newest"]),
-                source=saved["source"] and Position(*saved["source"]),
-                target=saved["target"] and Position(*saved["target"]),
+                source=saved["source"] and FeedPosition(*saved["source"]),
+                target=saved["target"] and FeedPosition(*saved["target"]),
             )
         except (TypeError, ValueError):
             return None

@@ -91,7 +91,7 @@ def copy(
     with ExitStack() as stack:
         source = stack.enter_context(endpoints.opened("source", source))
         target = stack.enter_context(endpoints.opened("target", target))
-        running = stack.enter_context(job.retried(partial(job.Job, source, target, options)))
+        running = stack.enter_context(job.retried(partial(job.CopyJob, source, target, options)))
         if stop is None:
             running.copy_once()
         else:

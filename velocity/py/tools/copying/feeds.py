@@ -33,7 +33,7 @@ TURN = 0.1  # of reading one stream, before it counts as busy
 CATCH_UP = 2.0  # of reading a busy stream, before it counts as behind
 
 
-class Position(NamedTuple):
+class FeedPosition(NamedTuple):
     """A place in a change stream.
 
     A database that was replaced, or lost writes in a power failure, assigns sequence numbers again.
@@ -52,15 +52,15 @@ class Position(NamedTuple):
         )
 
 
-def present(collection: Collection) -> Position | None:
+def present(collection: Collection) -> FeedPosition | None:
     """Return the end of a collection's history, or None if it has none that can be resumed."""
     if is_mongodb(collection._backend):  # where opening a stream is expensive
         from velocity.py.mongodb.streams.clock import current_sequence  # imports pymongo
 
-        return Position(current_sequence(cast("MongoBackend", collection._backend).connection))
+        return FeedPosition(current_sequence(cast("MongoBackend", collection._backend).connection))
     try:
         with collection.watch() as watch:
-            return Position(watch._reader.sequence) if _is_built_in(watch) else None
+            return FeedPosition(watch._reader.sequence) if _is_built_in(watch) else None
     except (ConfigError, PermissionDeniedError):
         return None
 
@@ -79,7 +79,7 @@ class Changes(NamedTuple):
     ids: Sizes
     writes: int  # the number of changes, except for expiry
     newest: int  # the modification time of the last written document, in ns
-    position: Position | None
+    position: FeedPosition | None
     is_behind: bool  # whether changes from before the call remain
     is_drained: bool  # whether none remain
 
@@ -87,7 +87,7 @@ class Changes(NamedTuple):
 class Feed:
     """The changes of a collection after `since`, or from now on. Raises HistoryLostError."""
 
-    def __init__(self, collection: Collection, since: Position | None = None) -> None:
+    def __init__(self, collection: Collection, since: FeedPosition | None = None) -> None:
         self._collection, self._lock = collection, threading.Lock()
         self._ids: Sizes = {}
         self._writes = self._newest = 0
@@ -124,11 +124,13 @@ class Feed:
             if not is_drained:  # a busy stream has no end
                 is_current = self._read(CATCH_UP, present(self._collection))
             proof = None if self._last is None else _proof(self._last)
-            position = None if self._before_last is None else Position(*self._before_last, proof)
+            position = (
+                None if self._before_last is None else FeedPosition(*self._before_last, proof)
+            )
             ids, writes, self._ids, self._writes = self._ids, self._writes, {}, 0
             return Changes(ids, writes, self._newest, position, not is_current, is_drained)
 
-    def _read(self, seconds: float, end: Position | None) -> bool:
+    def _read(self, seconds: float, end: FeedPosition | None) -> bool:
         """Return whether the stream was read to its end, or beyond `end`."""
         deadline = time.monotonic() + seconds
         while len(self._ids) < IDS_MAX:

@@ -12,7 +12,7 @@ from velocity._core.errors import ConflictError, HistoryLostError, NotFoundError
 from velocity.py.api.definitions.definition import Definition
 from velocity.py.records.copying import CopyPhase, CopyProgress
 from velocity.py.tools.copying.feeds import draining
-from velocity.py.tools.copying.job import Job, not_verified, retried
+from velocity.py.tools.copying.job import CopyJob, not_verified, retried
 from velocity.py.tools.copying.mirror import Mirror
 
 # Times in seconds.
@@ -25,7 +25,7 @@ FINAL_ROUNDS = 8  # that may still find changes, once the backlog is applied
 
 
 class Follower:
-    def __init__(self, job: Job, stop: Event) -> None:
+    def __init__(self, job: CopyJob, stop: Event) -> None:
         self._job, self._stop = job, stop
         self._catalog_due = 0.0
         self._changes = 0

@@ -1,4 +1,4 @@
-"""Job: one run of a copy. It keeps a Mirror for each selected collection of the source."""
+"""CopyJob: one run of a copy. It keeps a Mirror for each selected collection of the source."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def not_verified(name: str, differences: str, follow: bool) -> ConflictError:
     )
 
 
-class Job:
+class CopyJob:
     def __init__(self, source: VelocityDB, target: VelocityDB, options: Options) -> None:
         checks.check_databases(source, target, options)
         self.source, self.target, self.options = source, target, options
@@ -70,7 +70,7 @@ class Job:
             checks.check_untouched(target, name, self.marker)
         self.pool = ThreadPoolExecutor(max(THREADS_MIN, options.parallel), "velocity-copy")
 
-    def __enter__(self) -> Job:
+    def __enter__(self) -> CopyJob:
         return self
 
     def __exit__(self, *error: object) -> None:

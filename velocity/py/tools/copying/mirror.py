@@ -29,7 +29,7 @@ from velocity.py.records.copying import CopyPhase
 from velocity.py.tools.copying.checkpoint import Checkpoint
 from velocity.py.tools.copying.comparison import Comparison, Pair
 from velocity.py.tools.copying.definitions import redefine
-from velocity.py.tools.copying.feeds import Changes, Feed, Position, present
+from velocity.py.tools.copying.feeds import Changes, Feed, FeedPosition, present
 from velocity.py.tools.copying.marker import Marker
 from velocity.py.tools.copying.options import Options
 from velocity.py.tools.copying.pages import Page
@@ -88,8 +88,8 @@ class Mirror:
         self.is_defined = self.is_resumed = self.is_behind = self.has_read_all = False
         self.source_feed: Feed | None = None
         self.target_feed: Feed | None = None
-        self._source_position: Position | None = None
-        self._target_position: Position | None = None
+        self._source_position: FeedPosition | None = None
+        self._target_position: FeedPosition | None = None
         self._is_replaying = self._is_drained = False
         self._repeated, self._save_due = 0, 0.0
         self._differences = ""  # kept, since a step that has found some may fail and be repeated

@@ -17,7 +17,7 @@ from velocity.py.tools.transfer.queue_import import ImportedQueues, raise_fence
 from velocity.py.tools.transfer.queue_rows import restored
 from velocity.py.tools.transfer.settings import Settings
 from velocity.py.tools.transfer.storing import Store
-from velocity.py.tools.transfer.summary import InputDocument, Position, Summary
+from velocity.py.tools.transfer.summary import InputDocument, InputPosition, Summary
 from velocity.py.tools.transfer.target import Define, Target
 
 BATCH = 1000  # documents per write
@@ -89,7 +89,7 @@ class Destination(Store):
     def define(self, name: str, define: Define) -> None:
         self._target.define(name, define)
 
-    def reject(self, position: Position, error: Exception) -> None:
+    def reject(self, position: InputPosition, error: Exception) -> None:
         self.flush()
         super().reject(position, error)
 

@@ -25,7 +25,7 @@ from velocity.py.tools.transfer.retyping import Retyping
 from velocity.py.tools.transfer.schema_lines import create_collection, is_flag_line, is_schema_line
 from velocity.py.tools.transfer.settings import Settings
 from velocity.py.tools.transfer.storing import FATAL
-from velocity.py.tools.transfer.summary import InputDocument, Position
+from velocity.py.tools.transfer.summary import InputDocument, InputPosition
 from velocity.py.tools.transfer.target import Target
 from velocity.py.wire.values import encoded
 
@@ -66,14 +66,14 @@ class Documents:
         self._destination, self._model, self._generator = destination, model, generator
         self._is_plain, self._name = settings.is_plain, settings.collection or ""
         self._collection: str | None = None  # the first collection that a record names
-        self._position = Position(0, "", 0, 0)  # of the last value
+        self._position = InputPosition(0, "", 0, 0)  # of the last value
         self._normalizer = Normalizer(settings.clean)
         self._nesting = Nesting(settings.nest)
 
     def add_all(self, source: Source, options: ReadOptions, prefix: str) -> None:
         """Add the values of a file. Its positions are shown with `prefix`."""
         values = source.values
-        self._position = Position(self._position.number, prefix + source.unit, 0, 0)
+        self._position = InputPosition(self._position.number, prefix + source.unit, 0, 0)
         self._wrappers, self._destination.summary.unit = source.wrappers, source.unit
         self._is_table = source.format in TABLES
         self._ids = IdFields(self._settings.id_fields)
@@ -102,7 +102,9 @@ class Documents:
 
     def _add(self, line: int, value: Any) -> None:
         number, unit, last, nth = self._position
-        self._position = position = Position(number + 1, unit, line, nth + 1 if line == last else 1)
+        self._position = position = InputPosition(
+            number + 1, unit, line, nth + 1 if line == last else 1
+        )
         if number < self._settings.skip and not isinstance(value, CorruptInputError):
             self._skip(value)
             return
@@ -163,7 +165,7 @@ class Documents:
             for line, document in zip(run.lines, run.documents):
                 self._add(line, document)
             return
-        positions = Position.of_rows(numbers, self._position.unit, run.lines)
+        positions = InputPosition.of_rows(numbers, self._position.unit, run.lines)
         self._position = positions[-1]
         self._destination.summary.hidden_ids |= settings.auto_id and ID in run.columns
         self._nesting.applied(run.columns)  # only records the dotted names
@@ -173,7 +175,7 @@ class Documents:
         documents = InputDocument.of_rows(positions, self._name, ids, run.documents)
         self._destination.add(documents, run.size // len(documents) + 1)
 
-    def _document(self, position: Position, value: Any) -> InputDocument:
+    def _document(self, position: InputPosition, value: Any) -> InputDocument:
         if isinstance(value, InputError):
             raise value
         if not isinstance(value, dict):
@@ -188,7 +190,7 @@ class Documents:
         self._destination.summary.hidden_ids |= auto_id and ID in fields
         return InputDocument(position, self._name, id, fields, 0)
 
-    def _record(self, position: Position, value: dict[str, Any]) -> InputDocument:
+    def _record(self, position: InputPosition, value: dict[str, Any]) -> InputDocument:
         id, plain = value.get("id"), value.get("fields")
         if not isinstance(id, str) or not isinstance(plain, dict):
             names = f" with one of {field_list(value)}," if value else ""

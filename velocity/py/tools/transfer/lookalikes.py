@@ -8,7 +8,7 @@ from typing import Any
 from velocity._core.plurals import counted
 from velocity.py.tools.formats.errors import InputError
 from velocity.py.tools.formats.spelling import option
-from velocity.py.tools.transfer.summary import Position
+from velocity.py.tools.transfer.summary import InputPosition
 
 _NO_BREAK = "\u00a0\u202f"
 _WHITESPACE = " \t" + _NO_BREAK
@@ -40,7 +40,7 @@ class Normalizer:
         self._count = 0
         self._first = ""
 
-    def checked(self, position: Position, fields: dict[str, Any]) -> dict[str, Any]:
+    def checked(self, position: InputPosition, fields: dict[str, Any]) -> dict[str, Any]:
         """Return the document's fields, normalized if enabled."""
         if self._enabled:
             return _normalized_fields(fields)

@@ -9,7 +9,7 @@ from typing import IO
 from velocity._core.codec import Codec
 from velocity._core.errors import StorageError
 from velocity.py.runtime.files import read_at
-from velocity.py.tools.transfer.summary import InputDocument, Position
+from velocity.py.tools.transfer.summary import InputDocument, InputPosition
 from velocity.py.wire.values import decoded, encoded_plain
 
 NO_SPACE = "Nothing was imported. Set TMPDIR to a directory with enough space for the documents"
@@ -43,6 +43,6 @@ class Spool:
             data = read_at(self._file.fileno(), size, at + 4)
             at += 4 + size
             *places, collections, ids, bodies, expiries = decoded(data)["columns"]
-            positions = map(tuple.__new__, repeat(Position), zip(*places))
+            positions = map(tuple.__new__, repeat(InputPosition), zip(*places))
             rows = zip(positions, collections, ids, map(self._codec.decode, bodies), expiries)
             yield list(map(tuple.__new__, repeat(InputDocument), rows))

@@ -24,7 +24,7 @@ from velocity.py.tools.formats.errors import InputError
 from velocity.py.tools.formats.spelling import option
 from velocity.py.tools.transfer.records import EPOCH
 from velocity.py.tools.transfer.settings import Settings
-from velocity.py.tools.transfer.summary import ERRORS_SHOWN, InputDocument, Position, Summary
+from velocity.py.tools.transfer.summary import ERRORS_SHOWN, InputDocument, InputPosition, Summary
 from velocity.py.tools.transfer.target import Target
 
 # Errors of the database, which --on-error skip must not take for those of a document.
@@ -40,14 +40,14 @@ class Store:
         self._settings, self._target, self._db, self.summary = settings, target, db, summary
         self._read = settings.skip  # the number of documents processed so far
 
-    def reject(self, position: Position, error: Exception) -> None:
+    def reject(self, position: InputPosition, error: Exception) -> None:
         """Stop at an invalid document or skip it, according to --on-error."""
         if self._settings.on_error == "stop":
             hint = self.resume_hint(f"Fix the {self.summary.unit} and resume")
             raise InputError(f"{position}: {error} {hint}") from None
         self._count_error(position, error)
 
-    def _count_error(self, position: Position, error: Exception) -> None:
+    def _count_error(self, position: InputPosition, error: Exception) -> None:
         self.summary.count_error(position, error)
         if self._settings.on_error == "skip" and self.summary.invalid <= ERRORS_SHOWN:
             self._target.skipped(self.summary.errors[-1])

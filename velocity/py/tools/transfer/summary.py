@@ -13,7 +13,7 @@ ERRORS_SHOWN = 20
 OWN = -1  # in place of the commit timestamp of a document that this import has written
 
 
-class Position(NamedTuple):
+class InputPosition(NamedTuple):
     """The position of a document in its file.
 
     `number` counts the documents of all files. `line` is the line, row or document number,
@@ -26,7 +26,9 @@ class Position(NamedTuple):
     nth: int
 
     @classmethod
-    def of_rows(cls, numbers: Iterable[int], unit: str, lines: Iterable[int]) -> list[Position]:
+    def of_rows(
+        cls, numbers: Iterable[int], unit: str, lines: Iterable[int]
+    ) -> list[InputPosition]:
         return list(map(tuple.__new__, repeat(cls), zip(numbers, repeat(unit), lines, repeat(1))))
 
     def __str__(self) -> str:
@@ -36,7 +38,7 @@ class Position(NamedTuple):
 class InputDocument(NamedTuple):
     """A document to store."""
 
-    position: Position
+    position: InputPosition
     collection: str
     id: str
     fields: dict[str, Any]
@@ -45,7 +47,7 @@ class InputDocument(NamedTuple):
     @classmethod
     def of_rows(
         cls,
-        positions: Iterable[Position],
+        positions: Iterable[InputPosition],
         collection: str,
         ids: list[str],
         rows: Iterable[dict[str, Any]],
@@ -70,7 +72,7 @@ class Summary:
         self.documents = self.repeated = self.replaced = self.skipped_existing = 0
         self._first_repeated = ""
 
-    def count_error(self, position: Position, error: Exception) -> None:
+    def count_error(self, position: InputPosition, error: Exception) -> None:
         self.invalid += 1
         if isinstance(error, CorruptInputError):
             self.corrupt_at = str(position)

@@ -17,7 +17,13 @@ from velocity.py.tools.transfer.generated_ids import IdGenerator
 from velocity.py.tools.transfer.settings import Settings
 from velocity.py.tools.transfer.spool import Spool
 from velocity.py.tools.transfer.storing import operations, stamps
-from velocity.py.tools.transfer.summary import ERRORS_SHOWN, OWN, InputDocument, Position, Summary
+from velocity.py.tools.transfer.summary import (
+    ERRORS_SHOWN,
+    OWN,
+    InputDocument,
+    InputPosition,
+    Summary,
+)
 from velocity.py.tools.transfer.target import Define, Target
 
 
@@ -61,7 +67,7 @@ class Validation(Destination):
         create(self.collection(name))
         self.indexes.append((name, create))
 
-    def reject(self, position: Position, error: Exception) -> None:
+    def reject(self, position: InputPosition, error: Exception) -> None:
         """Count an invalid document. Even if it stops the import, some more are searched."""
         self.flush()
         self._count_error(position, error)

@@ -19,7 +19,7 @@ from velocity.py.colonyos.scheduling.long_polls import (
 from velocity.py.colonyos.server.protocol.envelope import Reply
 from velocity.py.colonyos.server.results import Later, Revocable, process_result
 from velocity.py.colonyos.server.thread_pool import Done
-from velocity.py.colonyos.server.waiting.feed import Feed, Listener
+from velocity.py.colonyos.server.waiting.feed import Feed, FeedCallbacks
 from velocity.py.colonyos.server.waiting.long_poll import LongPoll, Miss, nothing
 from velocity.py.colonyos.server.waiting.matching import Demand, Supply
 from velocity.py.colonyos.server.waiting.pool import Pool, PoolKey, Pools
@@ -54,8 +54,8 @@ class Assigner:
         self._feeds, self._waits = (processes, pauses), waits
         self._pools = Pools()
         is_listening, catch_up = self._is_listening, self._catch_up
-        processes.listeners.append(Listener(is_listening, self._wants, self._offer, catch_up))
-        pauses.listeners.append(Listener(is_listening, lambda _: True, catch_up, catch_up))
+        processes.listeners.append(FeedCallbacks(is_listening, self._wants, self._offer, catch_up))
+        pauses.listeners.append(FeedCallbacks(is_listening, lambda _: True, catch_up, catch_up))
 
     def assign(self, poll: Poll) -> Revocable | Later | Reply:
         """Claim a process, or prepare to wait for one. Any thread may call this."""

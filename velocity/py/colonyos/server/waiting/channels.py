@@ -24,7 +24,7 @@ from velocity.py.colonyos.processes.channel_servers import (
 )
 from velocity.py.colonyos.server.protocol.errors import RequestError
 from velocity.py.colonyos.server.waiting.channel_logs import Channel, Entry, ProcessChannels
-from velocity.py.colonyos.server.waiting.feed import RETRY_DELAY, Feed, Listener
+from velocity.py.colonyos.server.waiting.feed import RETRY_DELAY, Feed, FeedCallbacks
 from velocity.py.colonyos.server.waiting.quota import Quota
 from velocity.py.colonyos.server.waiting.waits import Wait
 from velocity.py.colonyos.server.workers import Workers
@@ -70,7 +70,7 @@ class Channels:
         self._lock = threading.Lock()
         self._open: dict[str, ProcessChannels] = {}  # by process id
         feed.listeners.append(
-            Listener(
+            FeedCallbacks(
                 lambda: bool(self._open),
                 lambda event: event.id in self._open,
                 self._on_change,

@@ -29,7 +29,7 @@ WAIT_SLICE = 2.0  # seconds between checks that an idle watch is still valid
 BATCH = 256  # changes per pass of the event loop
 
 
-class Listener(NamedTuple):
+class FeedCallbacks(NamedTuple):
     """Callbacks, which run on the event loop."""
 
     is_listening: Callable[[], bool]
@@ -43,7 +43,7 @@ class Feed:
     """Used only on the event loop. `rest` is the most seconds by which a report is delayed."""
 
     def __init__(self, open_watch: Callable[[], Watch], rest: float) -> None:
-        self.listeners: list[Listener] = []
+        self.listeners: list[FeedCallbacks] = []
         self.is_open = False
         self._open_watch, self._rest = open_watch, rest
         self._reader: _Reader | None = None

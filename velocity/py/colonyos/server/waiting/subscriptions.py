@@ -11,7 +11,7 @@ from typing import TypeVar
 from velocity._core.document import Document
 from velocity.py.colonyos.constants import WAITING
 from velocity.py.colonyos.server.protocol.errors import RequestError
-from velocity.py.colonyos.server.waiting.feed import Feed, Listener
+from velocity.py.colonyos.server.waiting.feed import Feed, FeedCallbacks
 from velocity.py.colonyos.server.waiting.waits import Wait
 from velocity.py.records.change_event import ChangeEvent
 
@@ -83,7 +83,7 @@ class Subscriptions:
         self._by_topic: dict[Topic, set[Subscriber]] = {}
         self._reported: OrderedDict[tuple[str, int], None] = OrderedDict()
         feed.listeners.append(
-            Listener(
+            FeedCallbacks(
                 lambda: bool(self._by_process or self._by_topic),
                 lambda event: event.id in self._by_process or _topic(event) in self._by_topic,
                 self._on_change,

@@ -19,7 +19,7 @@ from velocity.py.backup.restore import is_unfinished
 from velocity.py.cluster.offline import offline_admin
 from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.server.application import serving
-from velocity.py.colonyos.server.listener import Listener
+from velocity.py.colonyos.server.listener import BoundSocket
 from velocity.py.colonyos.server.metrics import ServerMetrics
 from velocity.py.colonyos.server.server_key import KEY_FILE, establish_server_id
 from velocity.py.colonyos.server.settings import ServerSettings
@@ -47,7 +47,7 @@ def run_server(options: argparse.Namespace) -> int:
     tls = None if certificate is None else certificate.context
     with (
         _fewer_full_gcs(),
-        Listener(settings.host, settings.port, tls) as listener,
+        BoundSocket(settings.host, settings.port, tls) as listener,
         _open_service(options, config) as service,
     ):
         child_logger("colonyos").setLevel(logging.INFO)

@@ -23,7 +23,7 @@ from velocity._core.errors import ConfigError, StorageError
 from velocity.py.api.database import VelocityDB
 from velocity.py.config.settings import Config
 from velocity.py.server.serve import checked_addresses, serve
-from velocity.py.server.sockets import Listener
+from velocity.py.server.sockets import ListeningSocket
 from velocity.py.shared.owner import SOCKET, socket_of
 from velocity.py.tools.cli.common.console import print_notice
 from velocity.py.tools.cli.common.settings import warn
@@ -195,7 +195,7 @@ def node_serving_directory(options: argparse.Namespace, db: VelocityDB) -> Itera
     with ExitStack() as stack:
         if cluster.tls is not None or not address_of(cluster.address).is_local:
             with _optional(options):
-                listener = Listener(socket_of(str(db.config.data_dir)))
+                listener = ListeningSocket(socket_of(str(db.config.data_dir)))
                 stack.enter_context(backend.serve_clients(listener))
         yield
 
