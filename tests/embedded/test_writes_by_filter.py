@@ -12,6 +12,7 @@ from support.threads import run_threads
 from support.waiting import DEADLINE
 from velocity._core import engine
 from velocity.py.api.writes import id_spool
+from velocity.py.api.writes.filtered_writes import take
 from velocity.py.embedded.backend import EmbeddedBackend
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.embedded.streams import Stream
@@ -153,7 +154,7 @@ def test_call_that_always_conflicts_finishes_under_the_lock():
             rivals[-1].exception(DEADLINE)
             return document
 
-        assert c._take({}, None, before_write)["n"] == 3
+        assert take(c, {}, None, before_write)["n"] == 3
         assert isinstance(rivals[3].exception(DEADLINE), velocity.QueryTimeoutError)
 
 

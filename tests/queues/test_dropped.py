@@ -75,6 +75,15 @@ def test_a_rejected_rename_keeps_the_queue(handles):
     assert queue.put(1) and queue.claim().done()
 
 
+def test_a_queue_works_again_when_it_gets_its_name_back():
+    with velocity.open() as db:
+        queue = db.queue("jobs")
+        queue.put("first")
+        db.rename_collection("jobs", "old")
+        db.rename_collection("old", "jobs")
+        assert queue.claim().body == "first"
+
+
 def test_an_asyncio_database_releases_a_dropped_collection():
     async def main():
         async with velocity.aio.open() as db:

@@ -120,6 +120,7 @@ class SchemaError(VelocityError, ValueError):
     """An id, value or document cannot be stored or violates the schema. Also a `ValueError`."""
 
     code = "invalid_data"
+    _needs_default = False  # set by the encoder for a value that `default` could have converted
 
 
 class QueryError(VelocityError, ValueError):
@@ -264,6 +265,7 @@ class DatabaseLockedError(VelocityError):
     """
 
     code = "locked"
+    _is_explained = False  # whether the message states why the owner cannot be joined
 
     def __init__(self, message: str, pid: int | None = None, **attributes: Any) -> None:
         super().__init__(message, **attributes)

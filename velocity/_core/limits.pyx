@@ -220,7 +220,7 @@ cdef int raise_stopped() except -1:
                    "increase query_memory")
     if limits != NULL and limits.exceeded == LIMIT_TIME:
         raise timeout_error()
-    raise QueryTimeoutError("the call was cancelled. Nothing was changed")
+    raise QueryTimeoutError("the call was cancelled", effect=NOTHING_CHANGED)
 
 
 def is_limited():

@@ -93,6 +93,17 @@ static bool is_native_placeholder(PyObject *value) {
     return !strcmp(name, "Decimal") || !strcmp(name, "date");
 }
 
+/* Set _needs_default on the SchemaError that is being raised. Returns -1. */
+static int mark_needs_default(void) {
+    if (!PyErr_ExceptionMatches(schema_error)) return -1;
+    PyObject *type, *error, *traceback;
+    PyErr_Fetch(&type, &error, &traceback);
+    PyErr_NormalizeException(&type, &error, &traceback);
+    if (PyObject_SetAttrString(error, "_needs_default", Py_True)) PyErr_Clear();
+    PyErr_Restore(type, error, traceback);
+    return -1;
+}
+
 static int reject_type(const encoder *e, PyObject *value) {
     if (pytime_is_missing(value))
         return reject(e, "%R is not supported. Use None for a missing value", value);
@@ -102,8 +113,9 @@ static int reject_type(const encoder *e, PyObject *value) {
     if (pydate_check(value) || pydecimal_check_exact(value) || is_native_placeholder(value))
         return reject(e, "unsupported type %.100s. Convert it, or " NATIVE_REMEDY,
                       Py_TYPE(value)->tp_name);
-    return reject(e, "unsupported type %.100s. Convert it, or pass default= to velocity.open()",
-                  Py_TYPE(value)->tp_name);
+    reject(e, "unsupported type %.100s. Convert it, or pass default= to velocity.open()",
+           Py_TYPE(value)->tp_name);
+    return mark_needs_default();
 }
 
 /* ---- writing ---- */

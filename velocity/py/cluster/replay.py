@@ -178,13 +178,19 @@ def _is_rejection(error: Exception) -> bool:
 
     Up to 0.2.0, other errors stop a node, and its `default` converts values while it applies them.
     """
-    if isinstance(error, SchemaError) and "default=" in str(error):
-        return False
-    return isinstance(error, (VelocityError, *_INVALID))
+    return isinstance(error, (VelocityError, *_INVALID)) and not _needs_default(error)
+
+
+def _needs_default(error: BaseException | None) -> bool:
+    """Whether the encoder has rejected a type. Its callers raise other errors in its place."""
+    return isinstance(error, SchemaError) and (
+        error._needs_default or _needs_default(error.__context__)
+    )
 
 
 def _reason(error: Exception) -> str:
-    return f"{type(error).__name__}: {error!s:.300}".removesuffix(": ")
+    kind, message = type(error).__name__, f"{error!s:.300}"
+    return f"{kind}: {message}" if message else kind
 
 
 def _operation(call: bytes) -> str | None:

@@ -29,7 +29,7 @@ from velocity._core.engine import (
     write_ids,
 )
 from velocity._core.errors import ConflictError, MemoryLimitError, QueryError, SchemaError
-from velocity._core.limits import checked_copy, hold
+from velocity._core.limits import budget, checked_copy, hold
 from velocity.py.api.backend import Op
 from velocity.py.api.writes.attempts import Attempts
 from velocity.py.api.writes.batched_writes import all_ids, next_batch
@@ -137,7 +137,7 @@ def _reporting_size() -> Iterator[None]:
     except MemoryLimitError as error:
         if error.code == "query_memory_limit":
             error.amend(
-                problem=error.problem.replace("a sort, group or result of the query", "the write"),
+                problem=f"the write exceeds the server's query_memory ({budget():,} bytes)",
                 remedy="Write fewer at a time with batch_size, or increase query_memory",
             )
         raise

@@ -85,9 +85,9 @@ class SharedPool(Pool):
                 "both users belong to, and restart the owner",
             )
         cause = "That process did not open it with share=True, or is not responding"
-        if locked.problem.endswith(cause):  # a delegate has reported it
+        if locked._is_explained:  # a delegate has reported it
             return locked
-        return locked.amend(problem=f"{locked.problem}. {cause}")
+        return locked.amend(problem=f"{locked.problem}. {cause}", _is_explained=True)
 
     def _open(self, address: Address, timeout: float) -> Connection:
         connection = super()._open(address, timeout)

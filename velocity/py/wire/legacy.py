@@ -1,4 +1,7 @@
-"""The errors of releases up to 0.2.0, which have only a message. No other module parses one."""
+"""The errors of releases up to 0.2.0, which have only a message.
+
+No other module parses one of our messages (tests/unit/test_tidy_messages.py).
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,8 @@ STOP_DATA = {"type": "UnavailableError", "args": [_STOPS], "attributes": {"outco
 
 _MESSAGE = (
     r"(?s)(?:(?P<position_noun>operation|item) (?P<position>\d+): )?(?P<problem>.*?)"
-    r"(?:\. (?P<effect>The request had no effect|The outcome is unknown, [\w ]+))?"
+    r"(?:\. (?P<effect>Nothing was changed|The request had no effect"
+    r"|The outcome is unknown, [\w ]+))?"
     r"(?:\. Did you mean ['\"](?P<suggestion>.*)['\"]\?)?"
     r"(?:(?:\. C| Otherwise, c)reate it with (?P<call>.*))?"
 )

@@ -14,7 +14,7 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Literal
 
 from velocity._core.engine import LockHolder
-from velocity._core.errors import ConflictError
+from velocity._core.errors import NOTHING_CHANGED, ConflictError
 from velocity._core.limits import check
 
 if TYPE_CHECKING:
@@ -75,8 +75,8 @@ class Attempts(LockHolder):
         check()
         if failed == self._most:
             raise ConflictError(
-                f"{self._call} failed: all {failed} attempts conflicted with {self._cause}. "
-                "Nothing was changed",
+                f"{self._call} failed: all {failed} attempts conflicted with {self._cause}",
+                effect=NOTHING_CHANGED,
                 remedy="Retry the call",
             )
         if failed == self._unlocked_max:

@@ -181,4 +181,4 @@ def report_progress(error: VelocityError, count: int) -> None:
     if isinstance(error, UnavailableError):
         add_progress(error, progress)
     else:
-        error.amend(problem=error.problem.removesuffix(f". {NOTHING_CHANGED}"), effect=progress)
+        error.amend(effect=progress)

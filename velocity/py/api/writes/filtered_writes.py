@@ -15,6 +15,7 @@ from velocity._core.arguments import as_object
 from velocity._core.document import Document
 from velocity._core.engine import EditDeclinedError, simple_update_fields
 from velocity._core.errors import (
+    NOTHING_CHANGED,
     ConflictError,
     DuplicateKeyError,
     NotFoundError,
@@ -175,8 +176,9 @@ class FilteredWrite:
     def given_up(self, attempts: str) -> ConflictError:
         return ConflictError(
             f"cannot write the matching documents in {self._collection.name!r}: {attempts} "
-            "conflicted with concurrent writes. Nothing was changed. Retry, or pass batch_size to "
-            "write fewer documents at a time"
+            "conflicted with concurrent writes",
+            effect=NOTHING_CHANGED,
+            remedy="Retry, or pass batch_size to write fewer documents at a time",
         )
 
 

@@ -22,7 +22,10 @@ ID_OVERHEAD = 64  # bytes that an id needs in addition to its characters
 
 
 class IdSpool:
-    """An external merge sort. The runs are compressed, and share one unnamed temporary file."""
+    """An external merge sort. The runs are compressed, and share one unnamed temporary file.
+
+    A table in SQLite, like the IdTable of MongoDB cursors, takes longer for an id than its write.
+    """
 
     def __init__(self) -> None:
         self._ids: list[str] = []

@@ -173,9 +173,10 @@ def _widening(read: Callable[[], T]) -> T:
         try:
             return read()
         except WidenedError as error:
-            if str(error) in widened:
+            [field] = error.args
+            if field in widened:
                 raise
-            widened.add(str(error))
+            widened.add(field)
 
 
 @contextmanager

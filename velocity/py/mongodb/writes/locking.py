@@ -17,7 +17,7 @@ from typing import TypeVar
 
 from pymongo.client_session import ClientSession
 
-from velocity._core.errors import ConflictError, SchemaError, UnavailableError
+from velocity._core.errors import NOTHING_CHANGED, ConflictError, SchemaError, UnavailableError
 from velocity.py.external.primitives import Record
 from velocity.py.mongodb.client import transactions
 from velocity.py.mongodb.client.connection import Connection
@@ -198,7 +198,9 @@ class DocumentLock:
             if not (self._may_conflict and transactions.is_contention(error)):
                 raise
             self.has_ended = True  # or each further attempt could take as long
-            raise ConflictError(f"{error}. Nothing was changed", remedy="Retry the call") from error
+            raise ConflictError(
+                str(error), effect=NOTHING_CHANGED, remedy="Retry the call"
+            ) from error
 
     def _new_session(self) -> ClientSession:
         self._is_snapshot = self._needs_snapshot

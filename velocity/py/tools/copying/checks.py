@@ -42,6 +42,7 @@ if TYPE_CHECKING:
     from velocity.py.mongodb.backend import MongoBackend
 
 
+STRONG_OPTION = "consistency='strong'"  # an argument of a log record, which the command replaces
 _EXCLUDE = "or leave the collection out of the copy"
 _OVERWRITE = "Drop it there, leave it out of the copy, or pass overwrite=True to replace it"
 
@@ -254,6 +255,7 @@ def warn_of_level(target: VelocityDB, name: str, definition: Definition) -> None
     elif definition.level is Consistency.LOCAL and is_node(target):
         logger.warning(
             "collection %r has consistency level 'local', so it is copied to one node only. To "
-            "replicate it, copy with consistency='strong'",
+            "replicate it, copy with %s",
             name,
+            STRONG_OPTION,
         )

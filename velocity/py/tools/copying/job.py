@@ -28,6 +28,8 @@ T = TypeVar("T")
 
 THREADS_MIN = 8  # for the changes of as many collections
 RETRY_PAUSES = 0.5, 1, 2, 4, 8, 15, 30  # seconds; each attempt also waits for its timeout
+STOP_WRITES = "Stop all writes to both databases and run it again"
+STOP_WRITES_OR_FOLLOW = f"{STOP_WRITES}, or pass follow=True"
 
 
 def retried(work: Callable[[], T]) -> T:
@@ -42,10 +44,10 @@ def retried(work: Callable[[], T]) -> T:
 
 
 def not_verified(name: str, differences: str, follow: bool) -> ConflictError:
-    remedy = "" if follow else ", or pass follow=True"
     return ConflictError(
-        f"verification of collection {name!r} failed: {differences}. The copy is unfinished. Stop "
-        f"all writes to both databases and run it again{remedy}"
+        f"verification of collection {name!r} failed: {differences}",
+        effect="The copy is unfinished",
+        remedy=STOP_WRITES if follow else STOP_WRITES_OR_FOLLOW,
     )
 
 

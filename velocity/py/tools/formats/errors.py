@@ -14,6 +14,10 @@ class InputError(Exception):
     """Invalid input. The message is one line."""
 
 
+class PathError(InputError):
+    """A file or a directory cannot be used. The message begins with its path."""
+
+
 class CorruptInputError(InputError):
     """Invalid input after which the rest of the file cannot be read."""
 

@@ -15,7 +15,7 @@ from contextlib import ExitStack, suppress
 from typing import IO, Any, TextIO
 
 from velocity.py.platform.temporary import temporary_directory
-from velocity.py.tools.formats.errors import CorruptInputError, InputError
+from velocity.py.tools.formats.errors import CorruptInputError, InputError, PathError
 from velocity.py.tools.formats.spelling import option
 
 CHUNK = 1 << 16  # bytes read at a time
@@ -182,4 +182,4 @@ def open_stream(path: str, mode: str, named: str | None = None) -> IO[bytes]:
     try:
         return open(path, mode, -1 if "r" in mode else WRITE_BUFFER)
     except OSError as error:
-        raise InputError(f"{named or path}: {error.strerror}") from None
+        raise PathError(f"{named or path}: {error.strerror}") from None

@@ -5,6 +5,7 @@ A pipe of documents may never end, so it is stored as it arrives.
 
 from __future__ import annotations
 
+import errno
 import io
 import os
 from collections.abc import Generator, Iterable, Iterator, Sequence
@@ -18,9 +19,10 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.config.settings import Config
 from velocity.py.platform.temporary import temporary_directory
 from velocity.py.records.importing import ImportReport
+from velocity.py.runtime.files import DISK_FULL
 from velocity.py.runtime.sqlite_files import is_database
 from velocity.py.tools.formats.arrow.parquet_folders import parts_of
-from velocity.py.tools.formats.errors import InputError
+from velocity.py.tools.formats.errors import InputError, PathError
 from velocity.py.tools.formats.options import ReadOptions
 from velocity.py.tools.formats.readers import Source, read, read_database, read_folder
 from velocity.py.tools.formats.streams import open_stream
@@ -145,7 +147,7 @@ def _scratch_database() -> Iterator[VelocityDB]:
             with VelocityDB(Config(data_dir=directory, storage_mode="persistent")) as db:
                 yield db
         except StorageError as error:
-            if directory not in str(error):
+            if error.errno not in (*DISK_FULL, errno.EFBIG):  # the target is only read meanwhile
                 raise
             raise StorageError(f"{error}. {NO_SPACE}") from None
 
@@ -158,8 +160,10 @@ def _inputs(paths: Sequence[str], plan: Plan) -> Generator[_Input, None, None]:
             options = plan.read_options()
             try:
                 source = _open(path, options, opened)
+            except PathError:
+                raise
             except InputError as error:
-                raise InputError(prefix + str(error).removeprefix(prefix)) from None
+                raise InputError(f"{prefix}{error}") from None
             yield _Input(path, source, options, prefix)
 
 

@@ -34,7 +34,9 @@ from velocity.py.tools.cli.common.values import print_result
 from velocity.py.tools.console.attachment import check_exists
 from velocity.py.tools.console.redaction import redacted
 from velocity.py.tools.copying import endpoints
+from velocity.py.tools.copying.checks import STRONG_OPTION
 from velocity.py.tools.copying.copy import copy
+from velocity.py.tools.copying.job import STOP_WRITES, STOP_WRITES_OR_FOLLOW
 from velocity.py.tools.copying.options import PARALLEL
 
 _TLS = "tls_ca", "tls_cert", "tls_key"
@@ -115,7 +117,9 @@ def run_copy(options: argparse.Namespace) -> int:
         try:
             report = _copy(source, target, options, stop)
         except ConflictError as error:
-            print_notice(f"velocity copy: {error}".replace("follow=True", "--follow"))
+            if error.remedy == STOP_WRITES_OR_FOLLOW:
+                error.amend(remedy=f"{STOP_WRITES}, or pass --follow")
+            print_notice(f"velocity copy: {error}")
             return 1
         except BrokenPipeError:  # of stderr. Other commands end with 0 when their reader leaves
             return 1
@@ -219,8 +223,11 @@ def _stop_on_signals() -> Iterator[threading.Event]:
 def _printing_warnings() -> Iterator[None]:
     class Printer(logging.Handler):
         def emit(self, record: logging.LogRecord) -> None:
-            text = record.getMessage().replace("consistency='strong'", "--consistency strong")
-            print_notice(f"velocity copy: warning: {text}")
+            shown = logging.makeLogRecord(vars(record))  # other handlers get the original
+            if isinstance(record.args, tuple):
+                flag = "--consistency strong"
+                shown.args = tuple(flag if each is STRONG_OPTION else each for each in record.args)
+            print_notice(f"velocity copy: warning: {shown.getMessage()}")
 
     logger, printer = logging.getLogger("velocity"), Printer(logging.WARNING)
     logger.addHandler(printer)

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 from urllib.parse import unquote
 
 from velocity.py.tools.formats.arrow import reader as columnar
-from velocity.py.tools.formats.errors import InputError
+from velocity.py.tools.formats.errors import InputError, PathError
 from velocity.py.tools.formats.notes import Notes
 from velocity.py.tools.formats.options import ReadOptions
 from velocity.py.tools.formats.streams import open_stream
@@ -37,19 +37,19 @@ def parts_of(directory: str) -> list[Part]:
     try:
         parts = list(_walk(directory, (), ()))
     except OSError as error:
-        raise InputError(f"{error.filename}: {error.strerror}") from None
+        raise PathError(f"{error.filename}: {error.strerror}") from None
     if not parts:
-        raise InputError(f"{directory}: the directory has no Parquet files")
+        raise PathError(f"{directory}: the directory has no Parquet files")
     return parts
 
 
 def _walk(directory: str, folders: tuple[str, ...], above: tuple[str, ...]) -> Iterator[Part]:
     if (real := os.path.realpath(directory)) in above:
-        raise InputError(f"{directory}: the symbolic link leads to a directory that contains it")
+        raise PathError(f"{directory}: the symbolic link leads to a directory that contains it")
     names = sorted(os.listdir(directory), key=_natural)
     for name, kind in _VERSIONED.items():
         if name in names and os.path.isdir(os.path.join(directory, name)):
-            raise InputError(
+            raise PathError(
                 f"{directory}: cannot import a versioned table ({kind}), whose files include "
                 "deleted rows. Export it as plain Parquet first"
             )
