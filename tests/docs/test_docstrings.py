@@ -46,6 +46,22 @@ def parameters(function: ast.FunctionDef | ast.AsyncFunctionDef) -> list[str]:
     return [each.arg for each in every if each and each.arg not in ("self", "cls")]
 
 
+def needing_entries(function: ast.FunctionDef | ast.AsyncFunctionDef) -> set[str]:
+    """Return the parameters that the signature does not explain.
+
+    It explains a required one that is an id or a name, or has the name of its class.
+    """
+    args = function.args
+    positional = [*args.posonlyargs, *args.args]
+    obvious = {
+        each.arg
+        for each in positional[: len(positional) - len(args.defaults)]
+        if re.fullmatch(r"(\w+_)?(id|name)", each.arg)
+        or (each.annotation and ast.unparse(each.annotation).lower() == each.arg.replace("_", ""))
+    }
+    return set(parameters(function)) - obvious
+
+
 def documented_arguments(docstring: str) -> list[str] | None:
     """Return the names in the `Args:` section, or None if there is no such section."""
     section = re.search(r"^Args:\n((?:(?: .*)?(?:\n|$))*)", docstring, re.MULTILINE)
@@ -68,7 +84,7 @@ def problem_of(definition: Definition | None) -> str | None:
         return None  # refers to the method of the same name that documents the arguments
     elif any(ast.unparse(each).endswith(".setter") for each in node.decorator_list):
         return None
-    if sorted(documented or []) != sorted(parameters(node)):
+    if not needing_entries(node) <= set(documented or []) <= set(parameters(node)):
         return f"Args has {documented}, but the parameters are {parameters(node)}"
     return None
 
@@ -90,6 +106,8 @@ def test_editors_see_a_docstring_with_the_right_arguments(path):
         ("f = wraps(g)", "no docstring"),
         ('def f(a): "Do it."', "Args has None"),
         ('def f(a): "See `Other.g`."', "Args has None"),
+        ('def f(colony_name=None): "Do it."', "Args has None"),
+        ('def f(id): "Do it.\\n\\nArgs:\\n    key: One."', "Args has ['key']"),
         ('def f(a, b): "Do it.\\n\\nArgs:\\n    a: One."', "Args has ['a']"),
         (
             'class f:\n "It.\\n\\nArgs:\\n    b: One."\n def __init__(self, a): ...',
@@ -99,6 +117,11 @@ def test_editors_see_a_docstring_with_the_right_arguments(path):
 )
 def test_faulty_docstrings_are_detected(source, problem):
     assert problem_of(definitions(ast.parse(source).body)["f"]).startswith(problem)
+
+
+def test_obvious_arguments_need_no_entry():
+    source = 'def f(colony_name: str, id: str, function_spec: FunctionSpec): "Do it."'
+    assert problem_of(definitions(ast.parse(source).body)["f"]) is None
 
 
 def test_wrapped_inherited_and_compiled_members_are_checked():

@@ -34,6 +34,7 @@ FOREIGN = {
 
 ERROR_NAME = re.compile(r"error|exception|failure|cause|rejection|warning")
 PARTS = {"problem", "remedy", "effect", "strerror", "getMessage"}
+RELEVANT = re.compile("|".join(["except", ERROR_NAME.pattern, *PARTS]))  # skips most functions
 STRING_METHODS = re.compile(
     r"(starts|ends)with|replace|remove(pre|suf)fix|r?(partition|split|find|index)|splitlines|count"
 )
@@ -94,7 +95,13 @@ def has_literal_text(node):
 
 def parses_messages(source):
     kinds = ast.FunctionDef, ast.AsyncFunctionDef
-    scopes = (Scope(node) for node in ast.walk(ast.parse(source)) if isinstance(node, kinds))
+    lines = source.split("\n")
+    functions = (node for node in ast.walk(ast.parse(source)) if isinstance(node, kinds))
+    scopes = (
+        Scope(function)
+        for function in functions
+        if RELEVANT.search(" ".join(lines[function.lineno - 1 : function.end_lineno]))
+    )
     return any(scope.parses(node) for scope in scopes for node in scope.nodes)
 
 

@@ -39,6 +39,7 @@ from velocity.py.api.collection import REQUIRED, Filter, Level
 from velocity.py.api.methods import METHODS, Timeout
 from velocity.py.api.typed.collection import TypedCollection
 from velocity.py.api.typed.documents import Id, TypedDocuments, TypedTransaction, given
+from velocity.py.api.typed.parameters import key_of
 from velocity.py.api.typed.results import TypedChangeEvent
 from velocity.py.runtime.threads import no_op
 
@@ -309,10 +310,14 @@ class AsyncTypedCollection(
     async def pop(self, key: Id) -> T: ...
     @overload
     async def pop(self, key: Id, default: D) -> T | D: ...
+    @overload
+    async def pop(self, *, id: Id) -> T: ...
+    @overload
+    async def pop(self, *, id: Id, default: D) -> T | D: ...
     @forwarder
-    async def pop(self, key: Id, default: Any = REQUIRED) -> Any:
+    async def pop(self, key: Id = REQUIRED, default: Any = REQUIRED, *, id: Id = REQUIRED) -> Any:
         """Atomically delete a document and return its instance. See `TypedCollection.pop`."""
-        return await self._claim("pop", key, default)
+        return await self._claim("pop", key_of(key, id), default)
 
     def watch(
         self,

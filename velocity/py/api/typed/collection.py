@@ -52,6 +52,7 @@ from velocity.py.api.registry import TYPED_IMPORT_FILE, TYPED_PUT_ARROW, load
 from velocity.py.api.typed import defaults, validated_writes
 from velocity.py.api.typed.documents import Id, TypedDocuments, TypedTransaction, Update, given
 from velocity.py.api.typed.filters import stored_filter
+from velocity.py.api.typed.parameters import key_of
 from velocity.py.api.typed.pipelines import stored_pipeline, stored_projection
 from velocity.py.api.typed.results import TypedChangeEvent, TypedSearchHit, TypedWatch
 from velocity.py.api.typed.unique import unique_index_problem
@@ -394,14 +395,18 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
     def pop(self, key: Id) -> T: ...
     @overload
     def pop(self, key: Id, default: D) -> T | D: ...
+    @overload
+    def pop(self, *, id: Id) -> T: ...
+    @overload
+    def pop(self, *, id: Id, default: D) -> T | D: ...
     @forwarder
-    def pop(self, key: Id, default: Any = REQUIRED) -> Any:
+    def pop(self, key: Id = REQUIRED, default: Any = REQUIRED, *, id: Id = REQUIRED) -> Any:
         """Atomically delete a document and return its instance. See `Collection.pop`."""
-        id = self._binding.key(key)
-        run = partial(take, find=lambda of: of.get(id), before_write=self._item)
+        stored_id = self._binding.key(key_of(key, id))
+        run = partial(take, find=lambda of: of.get(stored_id), before_write=self._item)
         taken = self._atomic("pop", run)
         if taken is None and default is REQUIRED:
-            raise self.untyped._not_found(id)
+            raise self.untyped._not_found(stored_id)
         return default if taken is None else taken[1]
 
     @forwarder
@@ -420,8 +425,9 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         return document.id, _validated(self._convert, document)
 
     @forwarder
-    def setdefault(self, key: Id, default: T | None = None) -> T:
+    def setdefault(self, key: Id = REQUIRED, default: T | None = None, *, id: Id = REQUIRED) -> T:
         """Return an instance, inserting `default` if there is none. See `Collection.setdefault`."""
+        key = key_of(key, id)
         if default is None:
             return self._call("get", self._existing, self._binding.key(key))
         return self._call("setdefault", self._convert, *self._pair(key, default, False))

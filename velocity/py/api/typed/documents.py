@@ -28,11 +28,12 @@ from velocity._core.usage import (
 from velocity.py.api.checks.operand_checks import open_checks
 from velocity.py.api.checks.sampling import BoundModel, Check, identity_of, sampler_of
 from velocity.py.api.checks.usage import checks_arguments
-from velocity.py.api.collection import Collection, Filter, Level, Objects
+from velocity.py.api.collection import REQUIRED, Collection, Filter, Level, Objects
 from velocity.py.api.methods import Timeout
 from velocity.py.api.typed import origins
 from velocity.py.api.typed.assignments import Assignments
 from velocity.py.api.typed.harmless import harmless_test
+from velocity.py.api.typed.parameters import value_of
 from velocity.py.api.typed.patches import warn_of_defaults
 from velocity.py.api.typed.pipelines import stored_projection
 from velocity.py.api.typed.query_checks import checks_of
@@ -230,16 +231,25 @@ class TypedDocuments(PymongoRemedies, Generic[T]):
         )
 
     @forwarder
-    def add(self, value: T, *, ttl: TimeToLive | None = None, consistency: Level = None) -> str:
+    def add(
+        self,
+        value: T = REQUIRED,
+        *,
+        fields: T = REQUIRED,
+        ttl: TimeToLive | None = None,
+        consistency: Level = None,
+    ) -> str:
         """Insert an instance and return its id. See `Collection.add`.
 
         The id is generated unless the instance's id field is set. An id that already exists raises
         `DuplicateKeyError`.
         """
-        id, fields = self._new_pair(value)
+        if value is REQUIRED or fields is not REQUIRED:
+            value = value_of(value, fields, REQUIRED)
+        id, stored = self._new_pair(value)
         if self._binding.id is None:
-            return self._call("add", str, fields, ttl=ttl, consistency=consistency)
-        return self._call("insert", lambda _: id, id, fields, ttl=ttl, consistency=consistency)
+            return self._call("add", str, stored, ttl=ttl, consistency=consistency)
+        return self._call("insert", lambda _: id, id, stored, ttl=ttl, consistency=consistency)
 
     @forwarder
     def insert(
@@ -247,6 +257,7 @@ class TypedDocuments(PymongoRemedies, Generic[T]):
         id: Id | T,
         value: T | None = None,
         *,
+        fields: T | None = None,
         ttl: TimeToLive | None = None,
         consistency: Level = None,
     ) -> int:
@@ -254,6 +265,8 @@ class TypedDocuments(PymongoRemedies, Generic[T]):
 
         An instance whose id field is set can be passed alone.
         """
+        if fields is not None:
+            value = value_of(value, fields)
         pair = self._pair(id, value, overwrites=False)
         return self._call("insert", int, *pair, ttl=ttl, consistency=consistency)
 
@@ -263,6 +276,7 @@ class TypedDocuments(PymongoRemedies, Generic[T]):
         id: Id | T,
         value: T | None = None,
         *,
+        fields: T | None = None,
         ttl: TimeToLive | None = None,
         consistency: Level = None,
     ) -> int:
@@ -270,10 +284,12 @@ class TypedDocuments(PymongoRemedies, Generic[T]):
 
         An instance whose id field is set can be passed alone. Its version field is ignored.
         """
-        key, fields = self._pair(id, value)
+        if fields is not None:
+            value = value_of(value, fields)
+        key, stored = self._pair(id, value)
         if self._direct is not None and ttl is None and consistency is None:
-            return self._direct.put(key, fields)
-        return self._call("put", int, key, fields, ttl=ttl, consistency=consistency)
+            return self._direct.put(key, stored)
+        return self._call("put", int, key, stored, ttl=ttl, consistency=consistency)
 
     @forwarder
     def replace(
@@ -281,6 +297,7 @@ class TypedDocuments(PymongoRemedies, Generic[T]):
         id: Id | T,
         value: T | None = None,
         *,
+        fields: T | None = None,
         ttl: TimeToLive | None = None,
         consistency: Level = None,
     ) -> int:
@@ -288,6 +305,8 @@ class TypedDocuments(PymongoRemedies, Generic[T]):
 
         An instance whose id field is set can be passed alone. Its version field is ignored.
         """
+        if fields is not None:
+            value = value_of(value, fields)
         return self._call("replace", int, *self._pair(id, value), ttl=ttl, consistency=consistency)
 
     @forwarder
