@@ -127,7 +127,7 @@ handles: conformance
 test-workers: build $(VENV)/.test
 	$(PYTEST) tests/queues tests/integrations -m slow $(ARGS)
 
-# Downloads those frameworks' own backend suites, and runs them. See docs/internals/testing.md.
+# Downloads those frameworks' own backend suites, and runs them. See tests/upstream.
 test-integrations: build $(VENV)/.test $(VENV)/.redis
 	VELOCITY_TEST_UPSTREAM=1 $(PY) -m pytest tests/upstream $(ARGS)
 
@@ -149,6 +149,7 @@ coverage: $(VENV)/.gcovr
 		--gcov-ignore-parse-errors negative_hits.warn_once_per_file \
 		--txt - --html-details ../coverage-report/index.html build
 
+# Runs Clang's static analyzer on the C sources.
 analyze: $(VENV)/.base
 	tools/analyze.sh $(ARGS)
 
@@ -159,20 +160,20 @@ tsan: $(VENV)/.test
 fuzz: build
 	tools/fuzz.sh $(ARGS)
 
-# Runs an hour of mixed load in each storage mode, by default. See docs/internals/testing.md.
+# Runs an hour of mixed load in each storage mode, by default. See tests/support/soak.
 # glibc does not reuse freed memory across arenas, so each reopen's new threads would look like a leak.
 soak: build $(VENV)/.test
 	MALLOC_ARENA_MAX=1 PYTHONPATH=tests $(PY) -m support.soak $(ARGS)
 
-# Restarts and kills gunicorn and each framework's workers for 30 minutes. See docs/internals/testing.md.
+# Restarts and kills gunicorn and each framework's workers for 30 minutes. See tests/support/sites.
 soak-frameworks: build $(VENV)/.test
 	PYTHONPATH=tests $(PY) -m support.sites $(ARGS)
 
-# Deploys `velocity worker` with faulty jobs for 20 minutes. See docs/internals/testing.md.
+# Deploys `velocity worker` with faulty jobs for 20 minutes. See tests/support/worker_soak.py.
 soak-workers: build $(VENV)/.test
 	PYTHONPATH=tests $(PY) -m support.worker_soak $(ARGS)
 
-# Runs jobs and locks on a cluster under faults for 30 minutes. See docs/internals/testing.md.
+# Runs jobs and locks on a cluster under faults for 30 minutes. See tests/support/cluster/scheduler.
 soak-cluster: build $(VENV)/.test
 	PYTHONPATH=tests $(PY) -m support.cluster.scheduler.soak $(ARGS)
 
@@ -230,7 +231,7 @@ lint: build $(VENV)/.dev
 	$(VENV)/bin/mypy
 	$(VENV)/bin/lint-imports --no-cache
 
-# Checks that the core compiles for macOS and Linux with musl. See docs/internals/testing.md.
+# Checks that the core compiles for macOS and Linux with musl.
 portability: build $(VENV)/.ziglang
 	$(PY) tools/check_portability.py
 

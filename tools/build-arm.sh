@@ -1,6 +1,10 @@
 #!/usr/bin/env bash
 # Cross-builds a release wheel for aarch64, and installs it for build/arm-python/bin/emulated, which
 # is free-threaded CPython under qemu. It requires Debian on x86-64, and `make .venv/.uv`.
+#
+# To repeat some tests after the stage `arm`:
+#
+#     tools/test-wheel.sh "$PWD/build/arm-python/bin/emulated" -k test_batches
 set -euo pipefail
 cd "$(dirname "$0")/.."
 venv=$PWD/.venv copy=$PWD/build/arm prefix=$PWD/build/arm-python

@@ -2,6 +2,13 @@
 
 The normal run checks a sample of crash states, and `make crash` checks as many as requested. A
 failure prints the options that reproduce it.
+
+No manifest, watermark or frame may claim that unsynced data is durable. The directory must pass
+`verify` and open in any durable mode, and data that was served once must survive another power
+loss. These checks detect each of the following bugs when it is injected: omitting the sync of a
+directory, a segment, compaction's output or a recovered tail; syncing only the newest segment;
+removing compaction's inputs before the manifest is stored; and marking a frame as durable before
+its sync.
 """
 
 from __future__ import annotations

@@ -1,5 +1,8 @@
 /* fuzz.h: helpers shared by the fuzz targets. Each target is one libFuzzer C file, built and run
- * by tools/fuzz.sh. The input is hostile: every CHECK must hold for any bytes. */
+ * by tools/fuzz.sh. The input is hostile: every CHECK must hold for any bytes.
+ *
+ * Targets repair checksums after most mutations, so that inputs reach the decoders.
+ */
 #ifndef VEL_FUZZ_H
 #define VEL_FUZZ_H
 

@@ -1,6 +1,6 @@
 """Kills, replaces, pauses and partitions the nodes of a cluster while clients increment a counter.
 
-Run with `make replacing`; see docs/internals/testing.md. Each acknowledged increment must be
+Run with `make replacing ARGS="--seconds 60 --seed 7"`. Each acknowledged increment must be
 applied once and in real-time order, and all nodes must end with the same count. Porcupine checks
 the history of additional clients (registers.py).
 """

@@ -1,4 +1,4 @@
 """A long mixed workload, checked against plain dicts.
 
-See `make soak` and docs/internals/testing.md.
+Run it with `make soak`. measures.py has the limits on the growth of each resource.
 """

@@ -6,6 +6,8 @@
  * log position together identify one state of the documents. docs/internals/formats.md specifies
  * the bytes.
  *
+ * If the file is corrupt, the next backup is a full one.
+ *
  * Threads: works on its arguments, and reads or writes the file: without the GIL.
  */
 #ifndef VEL_SESSIONS_H

@@ -11,6 +11,8 @@
  *
  * Inputs up to 16 bytes are hashed inline: most ids are that short, and few instructions are left
  * when the compiler knows the size. Names follow the specification.
+ *
+ * The hash is as fast as libxxhash on small inputs, but several times slower on kilobytes.
  */
 #ifndef VEL_XXH3_H
 #define VEL_XXH3_H

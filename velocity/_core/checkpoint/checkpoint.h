@@ -34,7 +34,8 @@ void write_buffer_full_set(uint64_t bytes);
  * runs, to keep that number bounded. Requires: commit_lock. */
 void checkpoint_flush_if_full(vel_engine *e);
 /* Wait up to five seconds until the run manifest matches the log. Called after segments are
- * replaced and before the manifest records that. Requires: commit_lock is not held. */
+ * replaced and before the manifest records that. If the time runs out, compaction proceeds, and a
+ * crash before the next checkpoint rebuilds the runs. Requires: commit_lock is not held. */
 void checkpoint_await_manifest(vel_engine *e);
 /* Called by a writer when the write buffer has reached its limit. Requires: commit_lock. */
 void checkpoint_relieve_stall(vel_engine *e);

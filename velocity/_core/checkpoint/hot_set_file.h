@@ -3,6 +3,8 @@
  * The file is a sequence of blocks, each with its own checksum. Both directions therefore need
  * constant memory, whatever the size of the cache.
  *
+ * Nothing depends on the file: verify, backups and repair ignore it, as do earlier releases.
+ *
  * Threads: a reader or a writer belongs to one thread.
  */
 #ifndef VEL_HOT_SET_FILE_H

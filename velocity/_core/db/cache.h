@@ -23,6 +23,9 @@
  *
  * W-TinyLFU would write on every hit, and retain formerly popular documents.
  *
+ * If the queues were linked through the records, rewriting a document would touch its two
+ * neighbors.
+ *
  * Threads: commit_lock. Readers set the visited bit with an atomic OR.
  */
 #ifndef VEL_CACHE_H

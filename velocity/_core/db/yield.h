@@ -17,6 +17,9 @@
  * change ring, and becomes visible. So the log has no holes, the batches that interleave before
  * that point precede it in every respect, and the later ones follow it.
  *
+ * The batch lends the lock instead of applying the other thread's writes, so that syncs can
+ * interleave in the same way. The cost is two context switches per suspension.
+ *
  * Threads: commit_lock, unless stated otherwise.
  */
 #ifndef VEL_YIELD_H

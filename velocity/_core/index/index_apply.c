@@ -1,5 +1,6 @@
-/* index_apply.c: the index changes of a batch. They are recorded when it is planned, applied when
- * it is published, and reverted when it is rolled back. See index.h. */
+/* index_apply.c: the index changes of a batch. They are recorded when it is planned, and reverted
+ * when it is rolled back. Most insertions are applied before its commit point, and the other
+ * changes when it is published. See index.h. */
 #include "db/batch_seq.h"
 #include "db/yield.h"
 #include "index/index.h"

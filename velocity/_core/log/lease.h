@@ -9,6 +9,10 @@
  * A successor must remove all three, so the file system itself rejects the calls of a replaced
  * holder, however long they were delayed.
  *
+ * The heartbeat needs neither the GIL, the engine's locks nor disk space. `restore` and `repair`
+ * hold a lease on their target, and each engine of a cluster node has its own. Read-only processes
+ * take none.
+ *
  * Thread-safe. A forked child must not use its parent's lease.
  */
 #ifndef VEL_LEASE_H

@@ -133,7 +133,8 @@ typedef struct {
 } run_node;
 
 /* The page cache holds verified inner pages and filter pages, so that a seek reads at most one page
- * per run. The oldest page is evicted first. A zeroed cache is empty. */
+ * per run. It is fully associative, so that the filters of two runs do not evict each other. The
+ * oldest page is evicted first. A zeroed cache is empty. */
 #define RUN_CACHED_PAGES 1536u
 #define RUN_PAGE_HINTS 32768u  /* enough that pages of two runs rarely collide */
 typedef struct {

@@ -47,7 +47,11 @@ class ServedCursor:
         self._ended = Wait()
 
     def read(self, collection: Collection, number: Any) -> Any:
-        """Return a batch: documents as a QueryResult, and other results as (results, more)."""
+        """Return a batch: documents as a QueryResult, and other results as (results, more).
+
+        `number` must be the next one, so a request that is resent on another connection cannot skip
+        a batch.
+        """
         with self._lock:
             if self._next is None or (number, collection.name) != (self._next, self._name):
                 raise lost_cursor()

@@ -7,6 +7,8 @@ Clients keep the old file open. docs/internals/formats.md has the layout.
 
 On a full disk the owner runs without the file, and writes in flight at a kill have the outcome
 "unknown".
+
+The file is never synced, because no process that needs it survives a crash of the machine.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
 """Kills, pauses and partitions three nodes and their workers, and audits the jobs and locks.
 
-Run with `make soak-cluster`; see docs/internals/testing.md.
+Run with `make soak-cluster ARGS="--minutes 5 --rate 50 --seed 7"`. The seed determines the sequence
+of faults, but not the timing of threads. A failed run keeps the data, the log output and the
+clients' journal.
 """
 
 from __future__ import annotations

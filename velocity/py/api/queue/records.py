@@ -21,7 +21,8 @@ class ClaimRequest(NamedTuple):
         limit: The most jobs to claim. With 0, the claim only promotes those that are due.
         lease: In ns, or UNSET for that of the queue.
         max_attempts: 0 for no limit, or UNSET for that of the queue.
-        resent: Return the jobs that are held with the token, if there are any.
+        resent: Return the jobs that are held with the token, if there are any. If the first
+            attempt is still in flight, its jobs return when their leases end.
         worker: Empty for a client of 0.2.0.
         checks_schedules: Claim nothing if a schedule is due.
     """

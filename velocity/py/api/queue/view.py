@@ -43,7 +43,10 @@ JOB_ONLY_FIELDS = ("body", "priority", "key", "attempts", "worker", "result", "e
 
 
 class JobsView(ProxyCollection):
-    """Restricts each call in the caller's process, so servers and other handles see everything."""
+    """Restricts each call in the caller's process, so servers and other handles see everything.
+
+    A server cannot hide the other documents, because its clients read and write them.
+    """
 
     def __init__(self, jobs: Collection) -> None:
         super().__init__(jobs, Call.run)

@@ -3,6 +3,9 @@
 The call first lists the ids of the candidates, so its own writes can neither move a document ahead
 of the search nor prolong it. Each batch is then an ordinary atomic call, whose filter is restricted
 to some of these ids.
+
+Commit timestamps cannot replace the list, because they do not distinguish the call's own writes
+from those of other writers.
 """
 
 from __future__ import annotations

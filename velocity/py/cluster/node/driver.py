@@ -94,7 +94,10 @@ class Driver(ABC):
                 self._drive(wait=True, full_tick=False)
 
     def _run_idle(self) -> None:
-        """Wait for work or for the next heartbeat, which entries postpone, and then drive."""
+        """Wait for work or for the next heartbeat, which entries postpone, and then drive.
+
+        An idle node wakes no more often, because each wakeup takes the GIL from the program.
+        """
         consensus = self._consensus
         if self._driver_wakeup.wait(consensus.until_heartbeat() or consensus.timing.heartbeat):
             self._drive(wait=True, full_tick=False)

@@ -95,6 +95,7 @@ class Identity:
             self._barrier = self._c.read_index.read(self._on_caught_up)
 
     def _is_opposed(self) -> bool:
+        """A founder abstains until every peer has accepted its handshake or failed to respond."""
         return any(self._objects(name) for name in self._latest().all if name != self._name)
 
     def _newest_log_end(self) -> Minimum:

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from velocity.py.cluster.raft.consensus import Consensus
 
 
+# A diverged node must campaign eventually, because it may have entries that the cluster needs.
 DIVERGED_DELAY = 3  # maximum election timeouts without a leader until a diverged node campaigns
 
 

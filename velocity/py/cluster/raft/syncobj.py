@@ -228,7 +228,10 @@ class SyncObjAdapter(syncobj.SyncObj):  # type: ignore[misc]
         self._SyncObj__lastResponseTime[node] = self.clock()
 
     def record_contact(self, peer: str) -> None:
-        """On the leader, count a follower as responsive although its responses are delayed."""
+        """On the leader, count a follower as responsive although its responses are delayed.
+
+        This does not extend the lease.
+        """
         if self.is_leader:
             self._SyncObj__lastResponseTime[_peer(peer)] = self.clock()
 

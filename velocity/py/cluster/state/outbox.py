@@ -188,6 +188,7 @@ class Outbox:
 
     def _open(self, name: str, number: int) -> None:
         self._numbers[name], self._active[number] = number, name
+        # Start before the collection's creation, because a scan would race with its first writes.
         position = self._rest if self._start is None else self._start.sequence
         if (position := self._positions.get(str(number), position)) is not None:
             with suppress(HistoryLostError):

@@ -26,6 +26,8 @@ CALL_BITS = 20  # an entry has fewer calls than this can count
 NUMBERING = "numbering"  # the replica's internal document with the Numbering
 GAPS_MAX = 1000  # the numbers of older spans are rejected
 # A gap takes at most one such part of the unused numbers, so these do not run out.
+# The chance that a number of another history is accepted is about the length of the spans divided
+# by the largest gap.
 CLUSTER_PARTS, TERM_PARTS = 16, 1 << 18
 UNUSED_MIN = 1 << 40  # assumed if the first span has left fewer
 

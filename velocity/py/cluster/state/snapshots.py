@@ -55,6 +55,8 @@ class Snapshots:
         return source
 
     def _stream(self, out: SnapshotSource) -> None:
+        # The receiver continues from the older position. Both parts store every configuration, so
+        # its log never has older members than its replica.
         merged = self._eventual.own[APPLIED]
         out.at = min(self._replica.applied, (merged["index"], merged["term"]))
         follows_feed, self._follows_feed = self._follows_feed, False

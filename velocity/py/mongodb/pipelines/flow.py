@@ -19,6 +19,8 @@ from velocity.py.mongodb.reads.source import Source
 
 Order = dict[str, int]  # directions by stored path
 
+# MongoDB's optimizer moves $match and $skip before a stage that would fail. It cannot if they
+# depend on this field, which that stage sets.
 _FENCE = "_v.fence"
 
 

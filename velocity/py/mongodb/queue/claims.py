@@ -56,7 +56,10 @@ class Terms(NamedTuple):
 
 
 class LeaseEnded(Exception):
-    """The first job is held, and its lease has ended. The argument is its id."""
+    """The first job is held, and its lease has ended. The argument is its id.
+
+    The job is recovered separately, because the transaction of its dead worker may block it.
+    """
 
 
 class RulesAdded(Exception):

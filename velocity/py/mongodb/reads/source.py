@@ -156,7 +156,8 @@ class Source(NamedTuple):
 
     def _read_linearizably(self, id: str, projection: Stored | None) -> list[Stored]:
         """The read concern "linearizable" can wait for the periodic flush of the journal, whereas
-        the commit of a transaction requests one."""
+        the commit of a transaction requests one. It does so even without writes, because it logs a
+        no-op (`commitUnpreparedTransaction` in MongoDB's transaction_participant.cpp)."""
         connection = self.connection
         with self.call():  # one time limit for both
             found = sole_member.find(connection, self.definition.stored_name, id, projection)

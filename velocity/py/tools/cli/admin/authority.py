@@ -1,4 +1,7 @@
-"""A certificate authority. Importing this module requires the extra `tls`."""
+"""A certificate authority. Importing this module requires the extra `tls`.
+
+It uses `cryptography`, because Python's `ssl` module cannot create certificates.
+"""
 
 from __future__ import annotations
 
