@@ -82,15 +82,7 @@ def make_parser() -> argparse.ArgumentParser:
     add_directory(parser)
     add_stores(parser)
     add_baseline(parser)
-    add("--colonyos", metavar="URL", help="a running ColonyOS server, for colonyos-server")
-    add(
-        "--colonyos-pids",
-        type=int,
-        nargs="+",
-        metavar="PID",
-        help="its process and its database's, whose CPU time is measured with their descendants",
-    )
-    add("--colonyos-version", default="of unknown version", metavar="TEXT", help="its version")
+    add_colonyos(parser)
     add("--write", type=Path, metavar="PAGE", help="update the tables and charts of this page")
     add("--summary", type=Path, metavar="FILE", help="update the headline tables in this file")
     add("--json", type=Path, metavar="FILE", help="write all samples to this file as JSON")
@@ -102,6 +94,27 @@ def make_parser() -> argparse.ArgumentParser:
         help="with --against, run only the rows whose name contains one of these strings",
     )
     return parser
+
+
+def add_colonyos(parser: argparse.ArgumentParser) -> None:
+    add = parser.add_argument_group("running ColonyOS servers, for colonyos-server").add_argument
+    for flag, scheme in ("--colonyos", "HTTP"), ("--colonyos-tls", "HTTPS"):
+        add(flag, metavar="URL", help=f"the server that uses {scheme}")
+        add(
+            f"{flag}-pids",
+            type=int,
+            nargs="+",
+            metavar="PID",
+            help="its process and its database's, whose CPU time is measured with their "
+            "descendants",
+        )
+    add(
+        "--colonyos-certs",
+        type=Path,
+        metavar="DIR",
+        help="the directory of the HTTPS server's api.pem and api.key, and of their ca.pem",
+    )
+    add("--colonyos-version", default="of unknown version", metavar="TEXT", help="their version")
 
 
 def flag_of(name: str) -> str:

@@ -331,8 +331,8 @@ def colonyos(options: argparse.Namespace) -> Section:
 def colonyos_server(options: argparse.Namespace) -> Section:
     from bench.colonyos.end_to_end import measure as http  # requires a signing library
 
-    other, size = http.other_server(options), min(options.documents // 100, http.SIZE_MAX)
-    results = http.measure(other, size, options.rounds, options.block_ms / 5, options.dir)
+    others, size = http.other_servers(options), min(options.documents // 100, http.SIZE_MAX)
+    results = http.measure(others, size, options.rounds, options.block_ms / 5, options.dir)
     peers = [f"ColonyOS {options.colonyos_version}"]
     return Section(vars(results), http.server_tables(results), peers=peers)
 

@@ -7,11 +7,12 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from http.client import HTTPConnection, HTTPSConnection
+from http.client import HTTPConnection
 from pathlib import Path
 from urllib.parse import urlsplit
 
 from bench.colonyos.client import Client, Identity
+from bench.colonyos.end_to_end.tls import Certificate, ReconnectingClient
 from bench.harness.machine import process_cpu_ns
 
 TIMEOUT = 300  # seconds
@@ -24,11 +25,14 @@ class Server:
     url: str
     owner: Identity
     pids: tuple[int, ...]
+    certificate: Certificate | None = None
 
     def connect(self) -> Client:
-        url = urlsplit(self.url)
-        connection = HTTPSConnection if url.scheme == "https" else HTTPConnection
-        return Client(connection(url.netloc, timeout=TIMEOUT))
+        """Return a client that keeps its connection, or with TLS one that never does."""
+        address = urlsplit(self.url).netloc
+        if self.certificate is None:
+            return Client(HTTPConnection(address, timeout=TIMEOUT))
+        return ReconnectingClient(address, self.certificate, TIMEOUT)
 
     def cpu_seconds(self) -> float:
         """Return the CPU time of the processes and their descendants, running or exited."""
@@ -50,15 +54,19 @@ class Server:
 
 
 @contextmanager
-def own_server(directory: Path) -> Iterator[Server]:
+def own_server(
+    directory: Path, owner: Identity, certificate: Certificate | None = None
+) -> Iterator[Server]:
     """Run `velocity colonyos serve` with an fsync before each reply."""
-    owner = Identity()
     command = [sys.executable, "-m", "velocity", "colonyos", "serve", "-d", str(directory)]
     command += ["--port", "0", "--sync-writes", "--json"]
+    if certificate is not None:
+        command += ["--api-tls-cert", str(certificate.cert), "--api-tls-key", str(certificate.key)]
     environment = {k: v for k, v in os.environ.items() if not k.startswith("COLONIES_")}
     environment["COLONIES_SERVER_ID"] = owner.id
     with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE) as process:
         try:
-            yield Server(json.loads(process.stdout.readline())["url"], owner, (process.pid,))
+            url = json.loads(process.stdout.readline())["url"]
+            yield Server(url, owner, (process.pid,), certificate)
         finally:
             process.terminate()
