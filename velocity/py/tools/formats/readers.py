@@ -79,56 +79,81 @@ class Source(NamedTuple):
     format: str = ""
 
 
+class _Input(NamedTuple):
+    """The unpacked content of a file."""
+
+    content: io.BufferedReader
+    start: bytes  # its first bytes
+    path: str
+    is_original: bool  # `content` is the file itself
+    opened: ExitStack
+
+
 def read(file: io.BufferedReader, path: str, options: ReadOptions, opened: ExitStack) -> Source:
     """Read a file. `path` is its name, or "-" for standard input. `opened` closes temporaries."""
     content, path = _unpacked(file, path, options.member, opened)
     content = strip_code_fence(content, content.peek(START)[:START])
     start = content.peek(START)[:START]
     _reject_unsupported(start, not options.format and not options.encoding)
-    format = options.format or _format(start, path)
-    if format in _CONTAINERS and not start:
-        raise InputError(f"the {format} file is empty")
-    if format == "json" and not options.format and _implies_table(start, options):
-        format = "csv"
+    format = _chosen_format(start, path, options)
     lines = unused_options(format, options) if start else ["the file is empty"]
+    given = _Input(content, start, path, content is file, opened)
     if format in ("csv", "tsv"):
-        if content is not file:
-            content = buffered(bounded_lines(chunks_of(content)))
-        separator = options.separator or ("\t" if options.format == "tsv" else None)
-        options = options._replace(format=format, separator=separator)
-        return Source(
-            Delimited(seekable(content, opened), start, options, lines), notes=lines, format=format
-        )
+        return Source(_delimited(given, format, options, lines), notes=lines, format=format)
     notes = Notes(lines)
-    if format in ("json", "msgpack"):
-        if format == "json":
-            values = json_values.values(
-                Text(content, start, options.encoding), options.table, notes, options.needs_text
-            )
-            if not (options.format or format_of(path) or _is_json(start)) and is_text(start):
-                values = _with_format_advice(values)
-        else:
-            values = msgpack_values.values(content, options.table, notes)
-        wrappers = extended_wrappers(notes, options.native_types)
-        return Source(_until_damage(values), "line", wrappers, lines, format)
-    if format == "yaml":
-        values = yaml_files.documents(
-            Text(content, start, options.encoding), options.table, notes, options.needs_text
-        )
+    if format == "json":
+        values = _json_values(given, options, notes)
+    elif format == "msgpack":
+        values = msgpack_values.values(content, options.table, notes)
+    elif format == "yaml":
+        text = Text(content, start, options.encoding)
+        values = yaml_files.documents(text, options.table, notes, options.needs_text)
     elif format == "bson":
         values = bson_files.documents(content, notes)
     elif format == "sqlite":
-        if path == "-" or content is not file:
-            path = temporary_copy(content, opened).name
-        values = sqlite.rows(path, options.table)
+        values = sqlite.rows(_path_on_disk(given), options.table)
     elif format == "xlsx":
         values = excel.rows(seekable(content, opened), options, lines)
     else:
-        if path != "-":
-            parquet_folders.note_partition(path, notes)
-        values = columnar.rows(seekable(content, opened), format, options, notes)
+        values = _columnar_rows(given, format, options, notes)
+    if format in ("json", "msgpack"):
+        wrappers = extended_wrappers(notes, options.native_types)
+        return Source(_until_damage(values), "line", wrappers, lines, format)
     unit = "row" if format in _CONTAINERS else "document"
     return Source(_until_damage(values), unit, {}, lines, format)
+
+
+def _delimited(given: _Input, format: str, options: ReadOptions, lines: list[str]) -> Delimited:
+    content = given.content
+    if not given.is_original:
+        content = buffered(bounded_lines(chunks_of(content)))
+    separator = options.separator or ("\t" if options.format == "tsv" else None)
+    options = options._replace(format=format, separator=separator)
+    return Delimited(seekable(content, given.opened), given.start, options, lines)
+
+
+def _json_values(given: _Input, options: ReadOptions, notes: Notes) -> Iterator[tuple[int, Any]]:
+    text = Text(given.content, given.start, options.encoding)
+    values = json_values.values(text, options.table, notes, options.needs_text)
+    is_identified = options.format or format_of(given.path) or _is_json(given.start)
+    if not is_identified and is_text(given.start):
+        return _with_format_advice(values)
+    return values
+
+
+def _path_on_disk(given: _Input) -> str:
+    """Return the path of a file that has the content, which may be a temporary copy."""
+    if given.is_original and given.path != "-":
+        return given.path
+    return temporary_copy(given.content, given.opened).name
+
+
+def _columnar_rows(
+    given: _Input, format: str, options: ReadOptions, notes: Notes
+) -> Iterator[tuple[int, Any]]:
+    if given.path != "-":
+        parquet_folders.note_partition(given.path, notes)
+    return columnar.rows(seekable(given.content, given.opened), format, options, notes)
 
 
 def _unpacked(
@@ -196,8 +221,29 @@ def _implies_table(start: bytes, options: ReadOptions) -> bool:
     return bool(has_layout) and not _is_json(start)
 
 
+def _chosen_format(start: bytes, path: str, options: ReadOptions) -> str:
+    """Return the format that the options specify or imply, or else the detected one."""
+    format = options.format or _format(start, path)
+    if format in _CONTAINERS and not start:
+        raise InputError(f"the {format} file is empty")
+    if format == "json" and not options.format and _implies_table(start, options):
+        return "csv"
+    return format
+
+
 def _format(start: bytes, path: str) -> str:
     """Detect the format from the magic bytes, then from the extension, then from the content."""
+    if format := _format_by_magic(start, path):
+        return format
+    named = format_of(path)
+    if named in _CONTAINERS and any(magic.startswith(start) for magic in (*_MAGIC, _ZIP)):
+        raise InputError(f"the {named} file is truncated: it has {counted(len(start), 'bytes')}")
+    if named in _NAMED:
+        return named
+    return _format_by_content(start, named)
+
+
+def _format_by_magic(start: bytes, path: str) -> str | None:
     for magic, format in _MAGIC.items():
         if start.startswith(magic) and (format_of(path) == format or not is_text(start)):
             return format
@@ -207,11 +253,11 @@ def _format(start: bytes, path: str) -> str:
         raise InputError(f"nested zip archives are not supported. {archives.EXTRACT}")
     if is_xls(start, extension_of(path)):
         return "xlsx"
-    named = format_of(path)
-    if named in _CONTAINERS and any(magic.startswith(start) for magic in (*_MAGIC, _ZIP)):
-        raise InputError(f"the {named} file is truncated: it has {counted(len(start), 'bytes')}")
-    if named in _NAMED:
-        return named
+    return None
+
+
+def _format_by_content(start: bytes, named: str | None) -> str:
+    """Guess the format of a file without magic bytes. `named` is that of its extension."""
     if msgpack_values.is_msgpack(start) or (named == "msgpack" and start[:1] not in (b"{", b"[")):
         return "msgpack"
     if len(start) > 4 and start[3] == 0 and start[2] == 0 and 0 < start[4] < 0x14:

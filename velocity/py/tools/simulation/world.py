@@ -248,30 +248,35 @@ class World(Invariants):
             site.do(site.node.membership.request_change, "add", name, {})
 
     def _inject(self, kind: str, site: SimulatedNode | None) -> None:
-        choose = self.random
         if kind == "partition":
             self.severed = set() if self.severed else self._some_links()
         elif kind == "slow":
             links = () if self.slow.rates else self._some_links()
-            self.slow.rates = dict.fromkeys(links, SLOW_RATE / choose.choice([1, 10]))
-        elif site and kind == "hang":
-            site.hang_disk(choose.choice([0.1, 0.5, 2]))
+            self.slow.rates = dict.fromkeys(links, SLOW_RATE / self.random.choice([1, 10]))
         elif kind == "power":
             for each in self.sites.values():
                 if each.node:
                     each.crash()
                     each.start()
             self.count["cluster restarts"] += 1
-        elif site and kind == "crash":
+        elif site:
+            self._inject_at(site, kind)
+
+    def _inject_at(self, site: SimulatedNode, kind: str) -> None:
+        """Inject a fault that affects one node."""
+        choose = self.random
+        if kind == "hang":
+            site.hang_disk(choose.choice([0.1, 0.5, 2]))
+        elif kind == "crash":
             site.crash_countdown = choose.randrange(1, 15)
-        elif site and kind == "pause":
+        elif kind == "pause":
             self.pause(site, choose.choice([0.05, 0.3, 0.4, 0.5, 0.6, 1, 2]))
-        elif site and kind == "stall":
+        elif kind == "stall":
             site.stalled_until = self.now + choose.choice([0.1, 0.5, 2])
-        elif site and site.node and kind == "resync":
+        elif kind == "resync" and site.node:
             site.do(site.node.divergence.on_resync_request, choose.getrandbits(62))
             self.count["resync requests"] += 1
-        elif site and kind == "jump":
+        elif kind == "jump":
             site.offset += choose.uniform(-1, 4)
             self.count["clock jumps"] += 1
 

@@ -165,19 +165,32 @@ class Body:
                 f"a row may lack at most {MISSING_MAX:,} cells, but has {len(cells)} of {width}"
             )
         if self._options.guess and len(cells) >= named:
-            # Only a byte-order mark distinguishes an appended export from a document.
-            is_marked = cells[0].startswith("\ufeff")
-            is_certain = is_marked or (self._guess and self._header.may_be_repeated())
             try:
-                if self._header.is_repeated_by(cells):
-                    (self._repeated if is_certain else self._kept).add(line)
-                    return [] if is_certain else cells[:width] + [""] * (width - len(cells))
+                if self._skips_as_header(line, cells):
+                    return []
             except InputError as error:
-                if is_certain:
-                    return error
+                return error
         if len(cells) < named:
             self._short.add(line)
         return cells[:width] + [""] * (width - len(cells))
+
+    def _skips_as_header(self, line: int, cells: list[str]) -> bool:
+        """Note a row that repeats the header, and return whether it is certainly not data.
+
+        Raises InputError as `is_repeated_by` does, unless the row may be data.
+        """
+        # Only a byte-order mark distinguishes an appended export from a document.
+        is_marked = cells[0].startswith("\ufeff")
+        is_certain = is_marked or (self._guess and self._header.may_be_repeated())
+        try:
+            if not self._header.is_repeated_by(cells):
+                return False
+        except InputError:
+            if is_certain:
+                raise
+            return False
+        (self._repeated if is_certain else self._kept).add(line)
+        return is_certain
 
     def _check_quotes(self, line: int, lines: list[str]) -> None:
         """Notice a quoted cell whose quotes may instead be text in two different rows."""

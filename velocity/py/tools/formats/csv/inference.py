@@ -218,46 +218,13 @@ class Column:
 
     def decide(self, options: ReadOptions, usual: Conventions) -> Decision:
         """Decide the conversion. Raises InputError if the cells are ambiguous."""
-        first = self._first(lambda shape: True)
-        type, format = dated(
-            self.name, options.type_of(self.name), first.cell if first else "", options
-        )
-        if type == "auto" and self._fits(stored := options.stored_type(self.name)):
-            type = str(stored)
-        kinds = self.kinds()
-        if type == "auto" and options.timezone and kinds == {"iso", "time"}:
-            type = "datetime"
-        has_dates = bool(kinds) and kinds <= DATES
+        type, format = self._requested_type(options)
         if format:
             decision = Decision(type, format=format)
-        elif type == "decimal":
-            decision = self._decimals(options.decimal, usual)
-        elif type in NUMBER_TYPES:
-            mark = self._mark(options.decimal, usual.mark, type == "int")
-            plain = mark == "." and kinds <= _PLAIN[type] and self._is_plain()
-            decision = Decision(type, mark=mark, plain=plain)
-        elif type in TIME_TYPES:
-            is_known = options.dates or not kinds & {"day2", "dotted"}
-            decision = Decision(
-                type, order=options.dates if is_known else self._order(None, usual.order)
-            )
-        elif has_dates and (
-            type == "auto" or (type == "string" and options.may_hold_dates(self.name))
-        ):
-            decision = self._dates(options, usual.order)
-        elif type == "string" and options.stored_type(self.name) and self.is_numeric():
-            advice = types_option(self.name, "auto")
-            decision = self._strings_with_remedy(
-                f"the stored documents or earlier files have strings. To convert it, use {advice}"
-            )
-        elif type != "auto":
-            decision = Decision(type)
-        elif self.is_numeric():
-            decision = self._numbers(options.decimal, usual)
-        elif kinds in ({"boolean"}, {"time"}):
-            decision = Decision("bool" if "boolean" in kinds else "datetime")
+        elif type == "auto":
+            decision = self._inferred(options, usual)
         else:
-            decision = self._text()
+            decision = self._as_type(type, options, usual)
         if not self._blank or decision.type == "string":
             return decision
         note = (
@@ -265,6 +232,57 @@ class Column:
             f"as null. To keep them, use {types_option(self.name, 'string')}"
         )
         return decision._replace(notes=[*decision.notes, note])
+
+    def _requested_type(self, options: ReadOptions) -> tuple[str, str | None]:
+        """Return the type that the options or the stored documents imply, and its date format."""
+        first = self._first(lambda shape: True)
+        type, format = dated(
+            self.name, options.type_of(self.name), first.cell if first else "", options
+        )
+        if type == "auto" and self._fits(stored := options.stored_type(self.name)):
+            type = str(stored)
+        if type == "auto" and options.timezone and self.kinds() == {"iso", "time"}:
+            type = "datetime"
+        return type, format
+
+    def _inferred(self, options: ReadOptions, usual: Conventions) -> Decision:
+        """Decide the conversion of a column whose type depends only on its cells."""
+        if self._has_dates():
+            return self._dates(options, usual.order)
+        if self.is_numeric():
+            return self._numbers(options.decimal, usual)
+        kinds = self.kinds()
+        if kinds == {"boolean"}:
+            return Decision("bool")
+        if kinds == {"time"}:
+            return Decision("datetime")
+        return self._text()
+
+    def _as_type(self, type: str, options: ReadOptions, usual: Conventions) -> Decision:
+        """Decide the conversion to a requested type."""
+        if type == "decimal":
+            return self._decimals(options.decimal, usual)
+        if type in NUMBER_TYPES:
+            mark = self._mark(options.decimal, usual.mark, type == "int")
+            plain = mark == "." and self.kinds() <= _PLAIN[type] and self._is_plain()
+            return Decision(type, mark=mark, plain=plain)
+        if type in TIME_TYPES:
+            is_known = options.dates or not self.kinds() & {"day2", "dotted"}
+            order = options.dates if is_known else self._order(None, usual.order)
+            return Decision(type, order=order)
+        if type != "string":
+            return Decision(type)
+        if self._has_dates() and options.may_hold_dates(self.name):
+            return self._dates(options, usual.order)
+        if options.stored_type(self.name) and self.is_numeric():
+            advice = types_option(self.name, "auto")
+            return self._strings_with_remedy(
+                f"the stored documents or earlier files have strings. To convert it, use {advice}"
+            )
+        return Decision("string")
+
+    def _has_dates(self) -> bool:
+        return bool(self.shapes) and self.kinds() <= DATES
 
     def _fits(self, stored: str | None) -> bool:
         """Return whether the type of the stored documents should replace the inferred one."""
@@ -332,7 +350,29 @@ class Column:
             yield Notation(self.name, "order", decision.order, remedy)
 
     def _numbers(self, decimal: str | None, usual: Conventions) -> Decision:
-        marks, separator = self.marks(), usual.separator
+        if strings := self._unsafe_numbers(decimal, usual.separator):
+            return strings
+        mark = self._mark(decimal, usual.mark)
+        thousands = "comma3" if mark == "." else "point3"
+        is_whole = all(
+            shape.kind in ("integer", "long", thousands) or (shape.grouped and not shape.decimals)
+            for shape in self.shapes
+        )
+        plain = self._is_plain() and not self.kinds() & {thousands, "special"}
+        notes = [] if decimal else self._notation_notes(mark, thousands, usual.separator)
+        return Decision(
+            "int" if is_whole else "float",
+            [*notes, *self._doubts()],
+            mark,
+            plain=plain and (is_whole or "long" not in self.kinds()),
+            padded=self._first(
+                lambda shape: shape.padded and shape.decimals > 1 and shape.kind != thousands
+            ),
+        )
+
+    def _unsafe_numbers(self, decimal: str | None, separator: str) -> Decision | None:
+        """Decide on strings if the cells look like numbers, but conversion may misread them."""
+        marks = self.marks()
         if len(marks) > 1:
             return self._strings("it has both decimal points and decimal commas")
         marked = self._first(lambda shape: shape.kind in _MARKS)
@@ -352,23 +392,7 @@ class Column:
         if self._collision:
             advice = types_option(self.name, "float")
             return self._strings_with_remedy(f"{self._collision}. To convert them, use {advice}")
-        mark = self._mark(decimal, usual.mark)
-        thousands = "comma3" if mark == "." else "point3"
-        is_whole = all(
-            shape.kind in ("integer", "long", thousands) or (shape.grouped and not shape.decimals)
-            for shape in self.shapes
-        )
-        plain = self._is_plain() and not self.kinds() & {thousands, "special"}
-        notes = [] if decimal else self._notation_notes(mark, thousands, separator)
-        return Decision(
-            "int" if is_whole else "float",
-            [*notes, *self._doubts()],
-            mark,
-            plain=plain and (is_whole or "long" not in self.kinds()),
-            padded=self._first(
-                lambda shape: shape.padded and shape.decimals > 1 and shape.kind != thousands
-            ),
-        )
+        return None
 
     def _notation_notes(self, mark: str, thousands: str, separator: str) -> list[str]:
         """Report a notation other than 1234.5, and a decimal point that is only assumed."""

@@ -198,24 +198,46 @@ def _is_comment(row: Row) -> bool:
 
 def _is_preamble(above: list[Row], header: Row, below: list[Row], options: ReadOptions) -> bool:
     """Return whether the rows above a possible header are certainly not a table themselves."""
-    is_apart = header.line > above[-1].line + 1 and below[0].line == header.line + 1
-    is_marked = is_apart or any(map(options.is_id, header.cells))
+    is_marked = _is_marked(above, header, below, options)
     is_evident = is_marked or _names_typed_column(header, below)
-    comments = [row for row in above if _is_comment(row)]
-    if comments and len(_names(comments[-1].cells)) >= _size(header) and not is_evident:
-        return False  # the header may be written as a comment
+    if not is_evident and _comment_may_be_header(above, header):
+        return False
     others = [row for row in above if not _is_comment(row)]
-    pairs = [row for row in others if filled(row.cells) > 1]
-    if not pairs:
-        if others and len(others[0].cells) >= _size(header) and not _is_title(others[0]):
-            return is_marked  # such as "name,,", which may be a header with unnamed columns
-        recurs = any(set(_names(header.cells)).intersection(row.cells) - {""} for row in below)
-        return is_evident or (all(map(_is_title, others)) and not recurs)
-    if all(_first_value(row.cells).endswith(":") for row in pairs):  # such as "Account:", 12
-        return True
-    are_apart = all(lower.line > upper.line + 1 for upper, lower in pairwise(pairs))
-    are_narrow = all(2 * filled(row.cells) <= _size(header) for row in pairs)
-    return is_evident and are_narrow and (are_apart or any(map(options.is_id, header.cells)))
+    if pairs := [row for row in others if filled(row.cells) > 1]:
+        return _are_labels(pairs) or (is_evident and _are_unlike_table(pairs, header, options))
+    if others and len(others[0].cells) >= _size(header) and not _is_title(others[0]):
+        return is_marked  # such as "name,,", which may be a header with unnamed columns
+    return is_evident or (all(map(_is_title, others)) and not _recurs(header, below))
+
+
+def _is_marked(above: list[Row], header: Row, below: list[Row], options: ReadOptions) -> bool:
+    """Return whether a possible header has an id column, or an empty line only above it."""
+    is_apart = header.line > above[-1].line + 1 and below[0].line == header.line + 1
+    return is_apart or any(map(options.is_id, header.cells))
+
+
+def _comment_may_be_header(above: list[Row], header: Row) -> bool:
+    """Return whether the last comment is wide enough to be the header instead."""
+    comments = [row for row in above if _is_comment(row)]
+    return bool(comments) and len(_names(comments[-1].cells)) >= _size(header)
+
+
+def _are_labels(rows: list[Row]) -> bool:
+    """Return whether all rows are such as "Account:", 12."""
+    return all(_first_value(row.cells).endswith(":") for row in rows)
+
+
+def _are_unlike_table(rows: list[Row], header: Row, options: ReadOptions) -> bool:
+    """Return whether rows are much narrower than a header, and either apart or above an id."""
+    are_apart = all(lower.line > upper.line + 1 for upper, lower in pairwise(rows))
+    are_narrow = all(2 * filled(row.cells) <= _size(header) for row in rows)
+    return are_narrow and (are_apart or any(map(options.is_id, header.cells)))
+
+
+def _recurs(header: Row, below: list[Row]) -> bool:
+    """Return whether a name of a possible header is also a value below it."""
+    names = set(_names(header.cells)) - {""}
+    return any(names.intersection(row.cells) for row in below)
 
 
 def _is_title(row: Row) -> bool:
