@@ -77,6 +77,10 @@ class Limits:
             return self._with(self.exact and other.exact and not other.usable)
         if other.equal is not None or not self.usable or (self.all_types and not other.all_types):
             return other._with(self.exact and other.exact and not self.usable)
+        return self._range_intersection(other)
+
+    def _range_intersection(self, other: Limits) -> Limits:
+        """Like `intersection`, for two ranges."""
         is_indivisible = self.low and self.high and (self.together or other.together)
         if is_indivisible or self.all_types is not other.all_types:
             return self._with(False)

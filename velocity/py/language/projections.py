@@ -65,22 +65,32 @@ def selection_of(fields: Any) -> Selection | None:
 
     Return None if only `projection_of` can compile it, or report that it is invalid.
     """
-    if len(fields) > SELECTED_MAX or any("$" in path for path in fields):
+    if not _is_selectable(fields):
         return None
+    if isinstance(fields, Mapping):
+        slices = {path: each["$slice"] for path, each in fields.items() if type(each) is dict}
+        flags = {path: each for path, each in fields.items() if path not in slices}
+        return _flagged_selection(flags, slices)
+    if any(path.startswith("-") for path in fields):
+        return _flagged_selection({path[1:]: False for path in fields}, {})
+    return Selection("listed", _tree_of([path.split(".") for path in fields]))
+
+
+def _is_selectable(fields: Any) -> bool:
+    """Whether a projection is valid, and has only paths that the core accepts."""
+    if len(fields) > SELECTED_MAX or any("$" in path for path in fields):
+        return False
     try:
         projection_of(fields, {})
         for path in fields:
             check_path("fields", path)
     except QueryError:
-        return None
-    slices: dict[str, Any] = {}
-    if isinstance(fields, Mapping):
-        slices = {path: each["$slice"] for path, each in fields.items() if type(each) is dict}
-        flags = {path: each for path, each in fields.items() if path not in slices}
-    elif any(path.startswith("-") for path in fields):
-        flags = {path[1:]: False for path in fields}
-    else:
-        return Selection("listed", _tree_of([path.split(".") for path in fields]))
+        return False
+    return True
+
+
+def _flagged_selection(flags: dict[str, Any], slices: dict[str, Any]) -> Selection | None:
+    """Return the selection that includes or excludes paths, or None if a slice is in the id."""
     # The id is not among the fields, and hides a stored field of its name.
     deciding = [flag for path, flag in flags.items() if path != ID]
     includes = any(deciding if deciding or slices else flags.values())

@@ -26,6 +26,7 @@ from velocity.py.language.id_field import ID
 from velocity.py.values.sorting import in_order
 
 ALL_FIELDS = 0xFFFFFFFF  # the bits of multikey_fields that represent fields
+_UNBOUNDED = b"", AFTER
 
 Sort = Sequence[tuple[str, int]]
 Ties = tuple[int, int, int]  # as query_ties in query/query.h
@@ -63,6 +64,13 @@ class IndexUse:
         self.covers: set[str] = set()  # those whose conditions the ranges are equivalent to
         self.values: list[int] = []  # the number of values for each leading equality field
 
+    def restrict(self, path: str, limits: Limits, exact: bool) -> None:
+        """Record the limits of the next field. `exact`: the ranges are equivalent to them."""
+        self.restrictions[0].append(limits)
+        self.used.add(path)
+        if exact:
+            self.covers.add(path)
+
     @property
     def has_duplicates(self) -> bool:
         """Whether a document can appear more than once."""
@@ -98,44 +106,45 @@ def _ranges_of(
 ) -> tuple[IndexUse, list[int]]:
     """Return the ranges of the index, and the size of the merge prefix of each."""
     heads = [(b"", 0)]  # the start of each range, and the size of its prefix
-    tail: Range | None = (b"", AFTER)
+    tail: Range | None = _UNBOUNDED
     use = IndexUse(index.index, multikey)
-    restriction: Restriction = []
-    use.restrictions.append(restriction)
+    use.restrictions.append([])
     for at, (path, direction) in enumerate(index.fields):
         limits, has_lists = conditions.paths.get(path), multikey >> at & 1
         if limits is None or not limits.usable:
             break
-        exact = limits.exact
-        if limits.equal is not None:
-            keys = in_order({value_key(value, direction) for value in limits.equal})
-            if min(len(heads), len(keys)) > 1 and len(heads) * len(keys) > RANGES_MAX:
-                break
-            if "." in path and has_lists and None in limits.equal:
-                exact = False  # an array without the path is indexed as null, but does not equal it
-            heads = [
-                (head + key, prefix + len(key) if at < merged else prefix)
-                for (head, prefix), key in product(heads, keys)
-            ]
-            use.values.append(len(limits.equal))
-        elif limits.all_types and has_lists:
-            break  # the entries are array elements
-        else:
-            if has_lists and limits.low and limits.high and not limits.together:
-                # Different elements may satisfy the lower and the upper bound.
-                limits, exact = Limits(low=limits.low), False
-            tail = range_of(limits.low, limits.high, direction, limits.all_types)
-        restriction.append(limits)
-        use.used.add(path)
-        if exact:
-            use.covers.add(path)
         if limits.equal is None:
+            tail = _restrict_to_range(use, path, direction, limits, has_lists)
             break
+        keys = in_order({value_key(value, direction) for value in limits.equal})
+        if min(len(heads), len(keys)) > 1 and len(heads) * len(keys) > RANGES_MAX:
+            break
+        heads = [
+            (head + key, prefix + len(key) if at < merged else prefix)
+            for (head, prefix), key in product(heads, keys)
+        ]
+        use.values.append(len(limits.equal))
+        # An array without the path is indexed as null, but does not equal it.
+        has_false_nulls = "." in path and has_lists and None in limits.equal
+        use.restrict(path, limits, limits.exact and not has_false_nulls)
     if tail is None:
         return use, []
     heads = in_order(heads)
     use.ranges = [(head + tail[0], head + tail[1]) for head, _ in heads]
     return use, [prefix for _, prefix in heads]
+
+
+def _restrict_to_range(
+    use: IndexUse, path: str, direction: int, limits: Limits, has_lists: int
+) -> Range | None:
+    """Restrict the field after the equalities, and return its keys. None: nothing matches."""
+    if has_lists and limits.all_types:
+        return _UNBOUNDED  # the entries are array elements
+    if has_lists and limits.low and limits.high and not limits.together:
+        # Different elements may satisfy the lower and the upper bound.
+        limits = Limits(low=limits.low, exact=False)
+    use.restrict(path, limits, limits.exact)
+    return range_of(limits.low, limits.high, direction, limits.all_types)
 
 
 def _join_branches(use: IndexUse, index: UsableIndex, conditions: Conditions) -> None:

@@ -27,7 +27,7 @@ from velocity.py.language.conditions import Conditions, Origin
 from velocity.py.language.id_field import ID
 
 if TYPE_CHECKING:
-    from velocity.py.embedded.planner.implication import Allowed
+    from velocity.py.embedded.planner.implication import Allowed, Proof
 
 PLANS_MAX = 4  # of a query whose indexes keep changing; it then uses none
 INTERSECTED_MAX = 4  # indexes that are considered for pairwise intersection
@@ -117,16 +117,10 @@ class Planner:
         """Return the cheapest plan. `wanted` is the number of documents that suffices."""
         usable = self._by_indexes(conditions, sort, wanted)
         unions = [] if _lists_ids(conditions) else self._unions(conditions, sort, wanted)
-        counted = [*(plan for _, plan in usable), *unions]
-        narrowest = min(counted, key=lambda plan: plan.estimate, default=None)
-        single = []
-        for index, plan in usable:
-            if wanted and narrowest and plan.walks and narrowest.estimate < plan.estimate:
-                share = max(narrowest.estimate, 1) / plan.estimate
-                if share < MATCHES_RESIDUAL:
-                    plan = self._by_index(index, conditions, sort, wanted, share) or plan
-                plan.fallback = narrowest
-            single.append(plan)
+        if wanted and usable:
+            single = self._with_fallbacks(usable, unions, conditions, sort, wanted)
+        else:
+            single = [plan for _, plan in usable]
         plans = [*single, *unions, *self._intersections(single, sort)]
         by_id = single[0] if single and single[0].kind == "id" else None
         if by_id is None or not (by_id.limits or by_id.covered):
@@ -138,16 +132,7 @@ class Planner:
             best.rivals = _rivals(best, single)
         if not (best.unique or _lists_ids(conditions) or (best.covered and best.ordered)):
             best.unusable = self._unusable(conditions, sort, usable)
-        best.candidates = [
-            {
-                "plan": plan.kind,
-                "index": plan.index_names,
-                "cost": round(plan.cost),
-                "entries": plan.estimate,
-                "ordered": plan.ordered,
-            }
-            for plan in plans
-        ]
+        best.candidates = _summaries(plans)
         best.why = _reason(best, len(plans), sort)
         return best
 
@@ -158,6 +143,25 @@ class Planner:
         """
         plans = (plan for _, plan in self._by_indexes(conditions, (), None))
         return next((plan for plan in plans if plan.covered and not plan.multikey), None)
+
+    def _with_fallbacks(
+        self,
+        usable: list[tuple[UsableIndex, Plan]],
+        unions: list[Plan],
+        conditions: Conditions,
+        sort: Sort,
+        wanted: int,
+    ) -> list[Plan]:
+        """Return the plans of the indexes, with each walk estimated from the narrowest plan."""
+        plans = [plan for _, plan in usable]
+        narrowest = min(plans + unions, key=lambda plan: plan.estimate)
+        for at, (index, plan) in enumerate(usable):
+            if plan.walks and narrowest.estimate < plan.estimate:
+                share = max(narrowest.estimate, 1) / plan.estimate
+                if share < MATCHES_RESIDUAL:
+                    plans[at] = self._by_index(index, conditions, sort, wanted, share) or plan
+                plans[at].fallback = narrowest
+        return plans
 
     def _unusable(
         self, conditions: Conditions, sort: Sort, usable: list[tuple[UsableIndex, Plan]]
@@ -256,17 +260,11 @@ class Planner:
             if other_cost < cost:
                 use, cost = afterwards, other_cost
         use.entries = entries
-        plan = Plan("id" if isinstance(index.index, IdIndex) else "index", [use], cost)
-        plan.reverse, plan.ordered, plan.ties = use.reverse, use.ordered, use.ties
-        plan.limits, plan.covers, plan.covered = frozenset(use.used), covers, covered
-        plan.multikey = use.has_duplicates
-        plan.unique = index.unique and len(use.ranges) == 1 and len(use.values) == len(index.fields)
+        plan = _index_plan(index, use, cost)
+        plan.covers, plan.covered = covers, covered
         if proof is not None:
             plan.cacheable = proof.general
-            plan.guards = [
-                *(((*conditions.origin, *each[:2]), each.allowed) for each in proof.guards),
-                *((origin, None) for origin in implied.values()),
-            ]
+            plan.guards = _partial_guards(proof, implied, conditions)
         return plan
 
     def _unions(self, conditions: Conditions, sort: Sort, wanted: int | None) -> list[Plan]:
@@ -311,6 +309,26 @@ def _is_simple(plan: Plan) -> bool:
     return not plan.unique and len(plan.sources[0].restrictions) == 1
 
 
+def _index_plan(index: UsableIndex, use: IndexUse, cost: float) -> Plan:
+    """Return the plan that reads the ranges of one index."""
+    plan = Plan("id" if isinstance(index.index, IdIndex) else "index", [use], cost)
+    plan.reverse, plan.ordered, plan.ties = use.reverse, use.ordered, use.ties
+    plan.limits = frozenset(use.used)
+    plan.multikey = use.has_duplicates
+    plan.unique = index.unique and len(use.ranges) == 1 and len(use.values) == len(index.fields)
+    return plan
+
+
+def _partial_guards(
+    proof: Proof, implied: Mapping[str, Origin], conditions: Conditions
+) -> list[tuple[Origin, Allowed | None]]:
+    """Return the guards under which other filter values can use the same partial index."""
+    return [
+        *(((*conditions.origin, *each[:2]), each.allowed) for each in proof.guards),
+        *((origin, None) for origin in implied.values()),
+    ]
+
+
 def _combination(kind: str, parts: list[Plan], cost: float, sort: Sort) -> Plan:
     plan = Plan(kind, [source for part in parts for source in part.sources], cost)
     plan.ordered = not sort
@@ -349,6 +367,20 @@ def _cost(use: IndexUse, entries: int, share: float, wanted: int | None) -> floa
     if not use.ordered:
         cost += entries * share * COST_SORT
     return cost
+
+
+def _summaries(plans: list[Plan]) -> list[dict[str, Any]]:
+    """Return the candidates as `explain` lists them."""
+    return [
+        {
+            "plan": plan.kind,
+            "index": plan.index_names,
+            "cost": round(plan.cost),
+            "entries": plan.estimate,
+            "ordered": plan.ordered,
+        }
+        for plan in plans
+    ]
 
 
 def _reason(plan: Plan, considered: int, sort: Sort) -> str:

@@ -107,12 +107,25 @@ class CachedPlan:
         self.reverse, self.distinct, self.ties = plan.reverse, plan.multikey, plan.ties
         self.documents, self.temporary = plan.max_documents, plan.temporary
         self.order = () if plan.ordered and not plan.ties else order
+        self._set_rest(plan, filter, values)
+        self._set_sources(plan, values)
+        self.rivals = [each for rival in plan.rivals if (each := _rival(rival, values))]
+        self.guards = [
+            guard for origin, allowed in plan.guards for guard in _guards(origin, allowed, values)
+        ]
+        self.guards += [guard for index in plan.unusable for guard in _exclusions(index, values)]
+
+    def _set_rest(self, plan: Plan, filter: Mapping[str, Any], values: _Values) -> None:
+        """Determine the part of the filter that the ranges do not cover."""
         self.rest = () if plan.covered else tuple(key for key in filter if key not in plan.covers)
         self.rest_mask = sum(1 << at for at, name in enumerate(filter) if name in self.rest)
         self.rest_positions = tuple(
             values.positions[origin] for name in self.rest for origin in values.under((name,))
         )
         self.reads_id = names_id({name: filter[name] for name in self.rest})
+
+    def _set_sources(self, plan: Plan, values: _Values) -> None:
+        """Determine the ranges to read, and whether counting their entries suffices."""
         self.sources = [
             CachedSource(use, each, values) for use in plan.sources for each in use.restrictions
         ]
@@ -121,11 +134,6 @@ class CachedPlan:
         self.counts_entries = bool(self.sources) and not (self.rest or self.distinct or looks_up)
         if self.kind == "joined" and plan.ties and (ids := plan.sources[0].keyset) is not None:
             self.keyset = CachedSource(None, [ids], values)
-        self.rivals = [each for rival in plan.rivals if (each := _rival(rival, values))]
-        self.guards = [
-            guard for origin, allowed in plan.guards for guard in _guards(origin, allowed, values)
-        ]
-        self.guards += [guard for index in plan.unusable for guard in _exclusions(index, values)]
 
 
 def cached_plan(plan: Plan, filter: Mapping[str, Any], order: Sort) -> CachedPlan | None:

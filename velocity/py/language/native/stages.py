@@ -346,15 +346,23 @@ class _Compiler:
         computed = self._computed(pair for pair in pairs.items() if pair[0] not in flags)
         tree = _tree((path, computed.get(path, _FLAGGED)) for path in pairs)
         deciding = [path for path in pairs if path != ID] or [ID]
-        if flags.get(deciding[0]) is False:
-            if computed:
-                raise UnsupportedError
-            dropped = frozenset(name for name in tree if flags.get(name) is False)
-            for name in dropped:
-                self._assign((name,), self._program.constant(MISSING))
-            self._edits.append((DROP_FIELDS, dropped, 0))
-            self._select(tree, True)
-            return
+        if flags.get(deciding[0]) is not False:
+            self._include(tree, flags, computed)
+        elif computed:
+            raise UnsupportedError
+        else:
+            self._exclude(tree, flags)
+
+    def _exclude(self, tree: Tree, flags: Mapping[str, bool]) -> None:
+        """Apply a projection that drops fields."""
+        dropped = frozenset(name for name in tree if flags.get(name) is False)
+        for name in dropped:
+            self._assign((name,), self._program.constant(MISSING))
+        self._edits.append((DROP_FIELDS, dropped, 0))
+        self._select(tree, True)
+
+    def _include(self, tree: Tree, flags: Mapping[str, bool], computed: Mapping[str, int]) -> None:
+        """Apply a projection that keeps and computes fields."""
         kept = frozenset(
             name for name in (ID, *tree) if name not in computed and flags.get(name, True)
         )
