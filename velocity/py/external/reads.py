@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from itertools import islice
+from itertools import chain, islice
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
@@ -15,7 +15,7 @@ from velocity._core.filter import Filter
 from velocity._core.limits import check, checked
 from velocity.py.api.collection import Collection
 from velocity.py.api.reads.paged_scan import PAGE_FIRST, PAGE_MAX, PagedScan
-from velocity.py.external.id_lookup import plan_by_id
+from velocity.py.external.id_lookup import IdPlan, plan_by_id
 from velocity.py.external.primitives import Record, Storage
 from velocity.py.external.stage import check_sort
 from velocity.py.language.arguments import Sort
@@ -144,21 +144,9 @@ def matching(
 ) -> tuple[Iterable[Record], bool]:
     """Return the live matches, and whether they are in the order of their ids, or its reverse."""
     backend.check_open()
-    matches, number = Filter(filter, collection._native_types).matches, collection._number
+    matches = Filter(filter, collection._native_types).matches
     plan = plan_by_id(filter) if names_id(filter) else None
-    records: Iterable[Record] | None
-    if plan is not None and plan.ids is not None:
-        ids = [id for id in plan.ids if is_id(id)]
-        stored = records_by_id(backend, number, ids)
-        records = [stored[id] for id in (ids[::-1] if reverse else ids) if id in stored]
-        ordered = True
-    else:
-        ranged = plan is not None and plan.limited
-        records = backend.candidates(number, filter) if filter and not ranged else None
-        ordered = records is None
-    if records is None:
-        low, high = (b"", None) if plan is None else (plan.low, plan.high)
-        records = (each for page in pages(backend, collection, low, high, reverse) for each in page)
+    records, ordered = _candidates(backend, collection, filter, plan, reverse)
     now = time.time_ns()
     found = (
         each
@@ -167,6 +155,27 @@ def matching(
         and (not filter or matches(each.fields if plan is None else {**each.fields, ID: each.id}))
     )
     return found, ordered
+
+
+def _candidates(
+    backend: StorageBackend,
+    collection: Collection,
+    filter: Mapping[str, Any],
+    plan: IdPlan | None,
+    reverse: bool,
+) -> tuple[Iterable[Record], bool]:
+    """Return the records that may match, and whether they are ordered as in `matching`."""
+    if plan is not None and plan.ids is not None:
+        ids = [id for id in plan.ids if is_id(id)]
+        stored = records_by_id(backend, collection._number, ids)
+        return [stored[id] for id in (ids[::-1] if reverse else ids) if id in stored], True
+    ranged = plan is not None and plan.limited
+    if filter and not ranged:
+        records = backend.candidates(collection._number, filter)
+        if records is not None:
+            return records, False
+    low, high = (b"", None) if plan is None else (plan.low, plan.high)
+    return chain.from_iterable(pages(backend, collection, low, high, reverse)), True
 
 
 def is_id(text: str) -> bool:

@@ -116,20 +116,33 @@ def translated(
         if attempts == 1 and is_retryable and _wrote_nothing(error):
             attempts = 0
     if _is_aborted(error, code, attempts):
-        is_down = code in _MOVING or is_unavailable(error)
-        cause = "is unavailable" if is_down else "aborted the transaction"
-        if code == WRITE_CONFLICT:
-            text = f"another transaction is writing one of its documents. {LOCKED}"
-        return AbortedError(f"MongoDB {cause}: {text}", "not-applied", server_code=code)
+        return _aborted(error, code, text)
     if isinstance(error, errors.ConfigurationError) and not attempts:
         return ConfigError(f"cannot use this MongoDB deployment: {text}")
     # After a lost reply, only these codes prove that the earlier attempt had no effect.
     in_doubt = attempts > 1 and code not in (DUPLICATE_KEY, VALIDATION_FAILED)
     if in_doubt or code in _CONFLICTS or is_unavailable(error):
-        outcome = "unknown" if attempts else "not-applied"
-        if attempts and isinstance(error, (errors.ExecutionTimeout, errors.NetworkTimeout)):
-            text += f". {LOCKED}"
-        return UnavailableError(f"MongoDB is unavailable: {text}", outcome)
+        return _unavailable(error, attempts, text)
+    return _rejection(error, code, text)
+
+
+def _aborted(error: errors.PyMongoError, code: int | None, text: str) -> AbortedError:
+    is_down = code in _MOVING or is_unavailable(error)
+    cause = "is unavailable" if is_down else "aborted the transaction"
+    if code == WRITE_CONFLICT:
+        text = f"another transaction is writing one of its documents. {LOCKED}"
+    return AbortedError(f"MongoDB {cause}: {text}", "not-applied", server_code=code)
+
+
+def _unavailable(error: errors.PyMongoError, attempts: int, text: str) -> UnavailableError:
+    outcome = "unknown" if attempts else "not-applied"
+    if attempts and isinstance(error, (errors.ExecutionTimeout, errors.NetworkTimeout)):
+        text += f". {LOCKED}"
+    return UnavailableError(f"MongoDB is unavailable: {text}", outcome)
+
+
+def _rejection(error: errors.PyMongoError, code: int | None, text: str) -> VelocityError:
+    """Return our error for a command that changed nothing, and would fail again."""
     if code == UNAUTHORIZED:
         return UnauthorizedError()
     if code == AUTHENTICATION_FAILED:

@@ -115,7 +115,13 @@ def _clauses(path: str, operator: str, argument: Any) -> list[Stored | None]:
         return [_one_of(path, [each]) for each in values]
     if operator in ("$ne", "$nin") and len(values) <= EXCLUDED_MAX:
         return [_none_of(path, values)]
-    if operator not in ("$gt", "$gte", "$lt", "$lte") or isinstance(argument, bytes):
+    if operator in ("$gt", "$gte", "$lt", "$lte"):
+        return _comparison(path, operator, argument)
+    return [None]
+
+
+def _comparison(path: str, operator: str, argument: Any) -> list[Stored | None]:
+    if isinstance(argument, bytes):
         return [None]
     bounds = {operator: _operand(argument)}
     if isinstance(argument, date):  # aware and naive times have one type in MongoDB

@@ -27,13 +27,7 @@ _ACCESS = {
 
 def explain(query: Query) -> dict[str, Any]:
     """Run a query, and then let MongoDB explain its part. The report has only JSON values."""
-    exact = query.translation.exact
-    if query.order or query.skip or query.limit is not None:
-        returned, received = len(query.find()), query.received
-    else:  # the matches need not be transferred or kept
-        returned = query.count()
-        received = returned if exact else query.received
-    request = query.request
+    returned, received = _run(query)
     reply = _explained(query)
     statistics, shards, stages = reply["executionStats"], shards_of(reply), stages_of(reply)
     kinds = list(dict.fromkeys(stage["stage"] for stage in stages))
@@ -41,7 +35,7 @@ def explain(query: Query) -> dict[str, Any]:
     names = _index_names(query.source.definition)
     plan = _plan(query, kinds, bool(scans))
     merged = [len(stage["inputStages"]) for stage in stages if stage["stage"] == "SORT_MERGE"]
-    finishes = " and ".join(["filters"] * (not exact) + ["sorts"] * query.sorts)
+    covered = query.translation.exact and plan != "scan" and all(map(_checks_only_expiry, stages))
     return {
         "collection": query.source.definition.name,
         "plan": plan,
@@ -49,26 +43,51 @@ def explain(query: Query) -> dict[str, Any]:
         "reverse": any(stage.get("direction") == "backward" for stage in stages),
         "order": None if not query.order else "sort" if query.sorts or "SORT" in kinds else "index",
         "merged": max(merged, default=0),
-        "covered": exact and plan != "scan" and all(map(_checks_only_expiry, stages)),
+        "covered": covered,
         "keys_examined": int(statistics["totalKeysExamined"]),
         "documents_examined": int(statistics["totalDocsExamined"]),
         "returned": returned,
-        "why": _ACCESS[plan] + (f", and VelocityDB {finishes} the result" if finishes else ""),
-        "mongodb": {
-            "filter": json.loads(json_util.dumps(query.translation.query)),
-            "sort": [list(key) for key in stored_order(request.order)],
-            "skip": request.skip,
-            "limit": request.limit,
-            "stages": kinds,
-            "shards": [shard["shardName"] for shard in shards if "shardName" in shard],
-            "returned": received,
-        },
-        "engine": {
-            "filter": query.remaining,
-            "sort": [[path, int(direction)] for path, direction in query.order if query.sorts],
-            "skip": query.skip - request.skip,
-            "limit": query.limit if request.limit is None or not exact else None,
-        },
+        "why": _reason(query, plan),
+        "mongodb": _mongodb_part(query, kinds, shards, received),
+        "engine": _engine_part(query),
+    }
+
+
+def _run(query: Query) -> tuple[int, int]:
+    """Run a query. Return the number of its results, and of the documents that MongoDB selected."""
+    if query.order or query.skip or query.limit is not None:
+        return len(query.find()), query.received
+    returned = query.count()  # the matches need not be transferred or kept
+    return returned, returned if query.translation.exact else query.received
+
+
+def _reason(query: Query, plan: str) -> str:
+    finishes = " and ".join(["filters"] * (not query.translation.exact) + ["sorts"] * query.sorts)
+    return _ACCESS[plan] + (f", and VelocityDB {finishes} the result" if finishes else "")
+
+
+def _mongodb_part(
+    query: Query, kinds: list[str], shards: list[Stored], received: int
+) -> dict[str, Any]:
+    request = query.request
+    return {
+        "filter": json.loads(json_util.dumps(query.translation.query)),
+        "sort": [list(key) for key in stored_order(request.order)],
+        "skip": request.skip,
+        "limit": request.limit,
+        "stages": kinds,
+        "shards": [shard["shardName"] for shard in shards if "shardName" in shard],
+        "returned": received,
+    }
+
+
+def _engine_part(query: Query) -> dict[str, Any]:
+    request = query.request
+    return {
+        "filter": query.remaining,
+        "sort": [[path, int(direction)] for path, direction in query.order if query.sorts],
+        "skip": query.skip - request.skip,
+        "limit": query.limit if request.limit is None or not query.translation.exact else None,
     }
 
 

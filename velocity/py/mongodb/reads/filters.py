@@ -165,26 +165,27 @@ def _field(path: str, condition: Any, scope: _Scope, in_element: bool) -> list[T
     if in_element and has_position(first):
         return [_untranslated()]
     stored = ".".join(map(encode_name, path.split("."))) if in_element else encode_path(path)
-    ranges = {}
-    if (
-        isinstance(condition, Mapping)
-        and path.count(".") < CLAMPED_PARTS_MAX
-        and not has_position(rest)
-    ):
-        ranges = {op: each for op in condition if (each := _clamped(op, condition[op], scope))}
+    is_positional = has_position(rest)
+    ranges = {} if is_positional else _time_ranges(path, condition, scope)
     parts = [Translation(each, True) for op in ranges for each in _in_range(stored, ranges[op])]
     if ranges and not (condition := {op: condition[op] for op in condition if op not in ranges}):
         return parts
+    direct = _at_path(stored, condition, scope, is_positional)
+    if not direct.exact and not is_positional:
+        parts += [Translation(each, False) for each in _narrowings(stored, condition)]
+    parts += [Translation({stored: {"$regex": each}}, True) for each in _implied(condition)]
+    return [direct, *parts]
+
+
+def _at_path(stored: str, condition: Any, scope: _Scope, is_positional: bool) -> Translation:
+    """Translate the operators of a condition on a stored path, which may have a list position."""
     operators, exact = _operators(condition, scope)
     query = {stored: operators} if operators else {}
-    if has_position(rest) and _tests_null(operators):
+    if is_positional and _tests_null(operators):
         exact = False
         if not operators.keys() <= {"$ne", "$nin", "$exists"}:
             query = narrowing.with_null_at_position(stored, operators)
-    if not exact and not has_position(rest):
-        parts += [Translation(each, False) for each in _narrowings(stored, condition)]
-    parts += [Translation({stored: {"$regex": each}}, True) for each in _implied(condition)]
-    return [Translation(query, exact), *parts]
+    return Translation(query, exact)
 
 
 def _implied(condition: Any) -> tuple[str, ...]:
@@ -225,6 +226,13 @@ def _narrowings(path: str, condition: Any) -> Iterator[Stored]:
 
 
 # --- ranges of times ---
+
+
+def _time_ranges(path: str, condition: Any, scope: _Scope) -> dict[str, Stored]:
+    """Return the bounds of each operator in a condition that needs a second one."""
+    if not isinstance(condition, Mapping) or path.count(".") >= CLAMPED_PARTS_MAX:
+        return {}
+    return {op: each for op in condition if (each := _clamped(op, condition[op], scope))}
 
 
 def _clamped(name: str, value: Any, scope: _Scope) -> Stored | None:

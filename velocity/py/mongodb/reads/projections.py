@@ -132,6 +132,15 @@ class Projection:
         if WHOLE in self._included or len(self._included) > _PATHS_MAX:
             self._lists.clear()
             return
+        specs = self._disjoint_specs()
+        self._cut = {path[0] for path in specs if len(path) > 1 or path in self._lists}
+        stored = {".".join(path): specs[path] for path in sorted(specs)}
+        if self._excluded is None:
+            stored |= self._metadata(sorted({path[0] for path in specs}))
+        self.stored = stored or None
+
+    def _disjoint_specs(self) -> dict[Path, Any]:
+        """Return the specification of each path. A list that overlaps another path is included."""
         included = self._included
         outer = {each for path in included for each in _prefixes(path)}
 
@@ -145,17 +154,15 @@ class Projection:
             specs |= {path: 1 for path in included if included.isdisjoint(_prefixes(path[:-1]))}
         else:
             specs |= dict.fromkeys(filter(is_free, self._excluded), 0)
-        self._cut = {path[0] for path in specs if len(path) > 1 or path in self._lists}
-        stored = {".".join(path): specs[path] for path in sorted(specs)}
-        if self._excluded is None:
-            names = sorted({path[0] for path in specs})
-            stored |= METADATA | {f"_v.z.{name}": 1 for name in names}
-            if any("$elemMatch" in each for each in self._lists.values()):  # it moves its field
-                present = {"$map": {"input": {"$objectToArray": "$$ROOT"}, "in": "$$this.k"}}
-                stored["_v.order"] = {
-                    "$filter": {"input": present, "cond": {"$in": ["$$this", names]}}
-                }
-        self.stored = stored or None
+        return specs
+
+    def _metadata(self, names: list[str]) -> Stored:
+        """Return the projection of the metadata with which these fields are decoded."""
+        stored: Stored = METADATA | {f"_v.z.{name}": 1 for name in names}
+        if any("$elemMatch" in each for each in self._lists.values()):  # it moves its field
+            present = {"$map": {"input": {"$objectToArray": "$$ROOT"}, "in": "$$this.k"}}
+            stored["_v.order"] = {"$filter": {"input": present, "cond": {"$in": ["$$this", names]}}}
+        return stored
 
     def decode(self, stored: Stored) -> Record:
         """Raises WidenedError, at most once for each field."""

@@ -6,6 +6,8 @@ whole document only if it is probably invalid.
 
 from __future__ import annotations
 
+from typing import Any
+
 from velocity.py.embedded.indexes import definition_of
 from velocity.py.embedded.metadata import Metadata, pack, pack_definition
 from velocity.py.external.pending import FILLING, has_same_schema, violation
@@ -28,12 +30,7 @@ class Check:
         fields = {} if is_filled and has_same_schema(old, new) else fields_of(new)
         known = fields_of(old) if is_filled else {}
         changed = {n: each for n, each in fields.items() if pack(each) != pack(known.get(n, {}))}
-        built = set(map(pack, old.get("indexes", ())))
-        concerned = [
-            each | {"unique": False} if pack(each) in built else each
-            for each in new.get("indexes", ())
-            if pack(each) not in built or depends_on(definition_of(each), fields)
-        ]
+        concerned = _concerned_indexes(old, new, fields)
         indexes = list(map(definition_of, concerned))
         defaults, _ = encode_fields(conditions.defaults_of(new))
         changed |= {
@@ -43,10 +40,7 @@ class Check:
         }
 
         whole = [is_mistyped(name, each) for name, each in fields.items() if name not in changed]
-        if fields:
-            whole.append(conditions.IS_LARGE)
-        if new.get("schema", {}).get("strict") and not has_same_schema(old, new):
-            whole.append(conditions.has_other_fields(fields))
+        whole += _document_conditions(old, new, fields)
         partial = [
             *(is_mistyped(name, each) for name, each in changed.items()),
             *(each.unique or conditions.may_be_unindexable(each, defaults) for each in indexes),
@@ -71,3 +65,21 @@ class Check:
                 if each.id in whole or (is_invalid and violation(name, self._definition, [each])):
                     yield live(range.source.read([each.id])), after(each.id)
             yield [], after(records[-1].id)
+
+
+def _concerned_indexes(old: Metadata, new: Metadata, fields: dict[str, Any]) -> list[Metadata]:
+    """Return the new indexes, and the built ones that depend on the fields, as not unique."""
+    built = set(map(pack, old.get("indexes", ())))
+    return [
+        each | {"unique": False} if pack(each) in built else each
+        for each in new.get("indexes", ())
+        if pack(each) not in built or depends_on(definition_of(each), fields)
+    ]
+
+
+def _document_conditions(old: Metadata, new: Metadata, fields: dict[str, Any]) -> list[Any]:
+    """Return the conditions under which a document is suspect, whatever its fields' types."""
+    found: list[Any] = [conditions.IS_LARGE] if fields else []
+    if new.get("schema", {}).get("strict") and not has_same_schema(old, new):
+        found.append(conditions.has_other_fields(fields))
+    return found

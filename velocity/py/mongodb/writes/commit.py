@@ -13,7 +13,7 @@ the definition need not rewrite them (definitions/sealing.py).
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
 from pymongo import DeleteOne, ReplaceOne, UpdateMany, UpdateOne
 from pymongo.client_session import ClientSession
@@ -211,27 +211,10 @@ def only_read(change: Change) -> list[str]:
 
 def write_documents(source: Source, change: Change, locked: Sequence[str]) -> bool:
     """Write the documents of a change, and lock others. Return whether all conditions held."""
-    generation, stamps = source.definition.generation, change.stamps
-
-    def unchanged(id: str) -> dict[str, Any]:
-        return {"_id": id, "_v.m": stamps[id]}
-
-    puts = [encode_record(record, generation) for record in change.puts[:1]]
-    puts += [encode_record(record, SEALED) for record in change.puts[1:]]  # in its transaction
-    absent = [id for id in locked if not stamps[id]]
-    inserts = [each for each in puts if not stamps[each["_id"]]]
-    inserts += [{"_id": id, "_v": {"g": generation}} for id in absent]
-    updates: list[Any] = [
-        *(ReplaceOne(unchanged(each["_id"]), each) for each in puts if stamps[each["_id"]]),
-        *(UpdateOne(unchanged(id), _lock(generation)) for id in locked if stamps[id]),
-    ]
-    deletes: list[Any] = [
-        *(DeleteOne(unchanged(id)) for id in change.deletes),
-        *(DeleteOne({"_id": id}) for id in absent),
-    ]
+    inserts, updates, deletes = _writes_of(change, locked, source.definition.generation)
     only_deletes = deletes and not inserts and not updates
     try:
-        if only_deletes and not lock_for_deletion(source, unchanged(change.deletes[0])):
+        if only_deletes and not lock_for_deletion(source, _unchanged(change, change.deletes[0])):
             return False
         # Ordered writes would take a round trip from the router for each change of shard.
         if inserts:
@@ -248,3 +231,36 @@ def write_documents(source: Source, change: Change, locked: Sequence[str]) -> bo
             raise
         return False
     return True
+
+
+class _Writes(NamedTuple):
+    inserts: list[Stored]
+    updates: list[Any]
+    deletes: list[Any]
+
+
+def _writes_of(change: Change, locked: Sequence[str], generation: int) -> _Writes:
+    """Return the writes of a change. An absent document is locked by inserting and deleting it."""
+    stamps = change.stamps
+    puts = [encode_record(record, generation) for record in change.puts[:1]]
+    puts += [encode_record(record, SEALED) for record in change.puts[1:]]  # in its transaction
+    absent = [id for id in locked if not stamps[id]]
+    inserts = [each for each in puts if not stamps[each["_id"]]]
+    inserts += [{"_id": id, "_v": {"g": generation}} for id in absent]
+    updates: list[Any] = [
+        *(
+            ReplaceOne(_unchanged(change, each["_id"]), each)
+            for each in puts
+            if stamps[each["_id"]]
+        ),
+        *(UpdateOne(_unchanged(change, id), _lock(generation)) for id in locked if stamps[id]),
+    ]
+    deletes: list[Any] = [
+        *(DeleteOne(_unchanged(change, id)) for id in change.deletes),
+        *(DeleteOne({"_id": id}) for id in absent),
+    ]
+    return _Writes(inserts, updates, deletes)
+
+
+def _unchanged(change: Change, id: str) -> Stored:
+    return {"_id": id, "_v.m": change.stamps[id]}
