@@ -50,19 +50,7 @@ class Binding(BindingBase[T]):
             read = self._read
             self._read = lambda fields: read(restore(fields))
         self._may_be_scalar = is_pydantic(model) and codec_of(model).may_be_scalar
-        self.id = _special(model, "id_field", id_field, "_id")
-        self.version = _special(model, "version_field", version_field, "_version")
-        if self.version and self.version.implicit:
-            if self.root.at(self.version.stored).classes != [int]:
-                self.version = None  # the application's own data
-        if self.id and self.version and self.id.attribute == self.version.attribute:
-            raise SchemaError(f"id_field and version_field must differ, got {self.id.attribute!r}")
-        self.revision = _special(model, "revision_field", revision_field, None)
-        self.specials = [each for each in (self.id, self.version, self.revision) if each]
-        if len({each.attribute for each in self.specials}) < len(self.specials):
-            raise SchemaError(
-                f"revision_field must differ from the other fields, got {revision_field!r}"
-            )
+        self._find_specials(id_field, version_field, revision_field)
         self.root.names |= {name: name for each in self.specials for name in each.aliases}
         ids = Place([model], form_of(form.default, False))  # an id is always text
         self._id_place = ids.at(self.id.stored) if self.id else Place([], form)
@@ -73,6 +61,24 @@ class Binding(BindingBase[T]):
         self.has_integer_ids = self._id_place.classes == [int]
         self.has_text_ids = str in self._id_place.classes or not self._id_place.classes
         self._certain = self._certain_fields()
+
+    def _find_specials(
+        self, id_field: str | None, version_field: str | None, revision_field: str | None
+    ) -> None:
+        """Find the id, version and revision fields, which must differ."""
+        self.id = _special(self.model, "id_field", id_field, "_id")
+        self.version = _special(self.model, "version_field", version_field, "_version")
+        if self.version and self.version.implicit:
+            if self.root.at(self.version.stored).classes != [int]:
+                self.version = None  # the application's own data
+        if self.id and self.version and self.id.attribute == self.version.attribute:
+            raise SchemaError(f"id_field and version_field must differ, got {self.id.attribute!r}")
+        self.revision = _special(self.model, "revision_field", revision_field, None)
+        self.specials = [each for each in (self.id, self.version, self.revision) if each]
+        if len({each.attribute for each in self.specials}) < len(self.specials):
+            raise SchemaError(
+                f"revision_field must differ from the other fields, got {revision_field!r}"
+            )
 
     def _certain_fields(self) -> dict[str, Certain] | None:
         """Return the test of the stored fields, if their classes prove that they read back."""

@@ -30,11 +30,7 @@ def stored_value(place: Place, value: Any, assigned: bool = False) -> Any:
 def coerced(place: Place, value: Any, assigned: bool = False) -> Any:
     """Like `stored_value`, without the encoding. An object keeps its undeclared fields."""
     if type(value) in LISTS:
-        if place.element is place:
-            return value
-        has_dicts = assigned and place.element.names and not place.in_pydantic
-        make = list if has_dicts else type(value)  # a set cannot hold them
-        return make(coerced(place.element, each, assigned) for each in value)
+        return value if place.element is place else _coerced_list(place, value, assigned)
     if place.element is not place and not place.declares(value):
         return coerced(place.element, value, assigned)
     if isinstance(value, Mapping):
@@ -45,6 +41,17 @@ def coerced(place: Place, value: Any, assigned: bool = False) -> Any:
         return place.encode(value)  # it may be of a subclass
     if value is None or not place.classes or is_pydantic(type(value)):
         return value
+    return _coerced_scalar(place, value, assigned)
+
+
+def _coerced_list(place: Place, value: Any, assigned: bool) -> Any:
+    has_dicts = assigned and place.element.names and not place.in_pydantic
+    make = list if has_dicts else type(value)  # a set cannot hold them
+    return make(coerced(place.element, each, assigned) for each in value)
+
+
+def _coerced_scalar(place: Place, value: Any, assigned: bool) -> Any:
+    """Convert a value for a place that declares classes. One that it rejects is unchanged."""
     if place.form.native_types:
         value = place.as_native(value)
         if type(value) is float and Decimal in place.native and not assigned:

@@ -212,26 +212,30 @@ def _type_of(name: str, hint: Any, native_types: bool) -> tuple[FieldType, bool]
     if hasattr(hint, "__supertype__"):  # a NewType
         return _type_of(name, hint.__supertype__, native_types)
     plain = get_origin(hint) or hint
-    if isinstance(plain, type):
-        if issubclass(plain, Enum) and not issubclass(plain, (str, int)):
-            return _one_of(
-                name, hint, {_type_of(name, type(v.value), native_types)[0] for v in plain}
-            ), False
-        if native_types:
-            if plain.__name__ == "NaiveDatetime":
-                return FieldType.NAIVE_TIME, False
-            if (plain := unconstrained(plain)) in _NATIVE_TYPES:
-                return _NATIVE_TYPES[plain], False
-        elif plain.__name__ == "AwareDatetime":
-            return FieldType.TIME, False
-        for known, kind in _TYPES:
-            if issubclass(plain, known):
-                return kind, False
-        if dataclasses.is_dataclass(plain) or hasattr(plain, "__struct_fields__"):
-            return FieldType.OBJECT, False
-        if hasattr(plain, "model_fields"):
-            return FieldType.OBJECT, False
-    raise _unknown(name, hint)
+    if not isinstance(plain, type):
+        raise _unknown(name, hint)
+    if issubclass(plain, Enum) and not issubclass(plain, (str, int)):
+        kinds = [_type_of(name, type(member.value), native_types)[0] for member in plain]
+        return _one_of(name, hint, set(kinds)), False
+    if (kind := _type_of_class(plain, native_types)) is None:
+        raise _unknown(name, hint)
+    return kind, False
+
+
+def _type_of_class(plain: type, native_types: bool) -> FieldType | None:
+    """Return the field type for the instances of a class, or None if there is none."""
+    if native_types:
+        if plain.__name__ == "NaiveDatetime":
+            return FieldType.NAIVE_TIME
+        if (plain := unconstrained(plain)) in _NATIVE_TYPES:
+            return _NATIVE_TYPES[plain]
+    elif plain.__name__ == "AwareDatetime":
+        return FieldType.TIME
+    for known, kind in _TYPES:
+        if issubclass(plain, known):
+            return kind
+    is_struct = dataclasses.is_dataclass(plain) or hasattr(plain, "__struct_fields__")
+    return FieldType.OBJECT if is_struct or hasattr(plain, "model_fields") else None
 
 
 def _json_type_of(model: Any, field: _Declared) -> tuple[FieldType, bool]:

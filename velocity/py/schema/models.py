@@ -106,31 +106,37 @@ class _Readers:
         if origin is Literal:
             return _literal(inner)
         if origin in _LISTS and inner:
-            if origin is tuple and inner[-1] is not ...:
-                return _tuple([self.of(part) for part in inner], tuple)
-            return Items(self.of(inner[0]), _LISTS[origin])
+            return self._of_list(origin, inner)
         if origin in _OBJECTS and inner:
             item = self.of(inner[1])
             return lambda value: {name: item(each) for name, each in checked(value, dict).items()}
         known = self.of_class(origin or hint)
         if known is not None:
             return known
-        if isinstance(hint, type):
-            if issubclass(hint, tuple) and hasattr(hint, "_fields"):
-                hints = hints_of(hint)
-                items = [self.of(hints.get(name, Any)) for name in hint._fields]
-                return _tuple(items, lambda values: hint(*values))
-            if hint in _LISTS:
-                return lambda value: _LISTS[hint](_listed(value))
-            if issubclass(hint, Enum):
-                return hint
-            if hint in TEXT_TYPES:
-                return Keep(hint, _text_reader(hint))
-            if hint in (str, int, bool, bytes, datetime):
-                return Keep(hint, WithArgument(checked, hint))
-            if hint is float:
-                return Keep(float, lambda value: float(checked(value, (int, float))))
-        return lambda value: value
+        return self._of_value_class(hint) if isinstance(hint, type) else _unchanged
+
+    def _of_list(self, origin: Any, inner: tuple[Any, ...]) -> Reader:
+        if origin is tuple and inner[-1] is not ...:
+            return _tuple([self.of(part) for part in inner], tuple)
+        return Items(self.of(inner[0]), _LISTS[origin])
+
+    def _of_value_class(self, hint: type) -> Reader:
+        """Return the reader for a class that is not a model."""
+        if issubclass(hint, tuple) and hasattr(hint, "_fields"):
+            hints = hints_of(hint)
+            items = [self.of(hints.get(name, Any)) for name in hint._fields]
+            return _tuple(items, lambda values: hint(*values))
+        if hint in _LISTS:
+            return lambda value: _LISTS[hint](_listed(value))
+        if issubclass(hint, Enum):
+            return hint
+        if hint in TEXT_TYPES:
+            return Keep(hint, _text_reader(hint))
+        if hint in (str, int, bool, bytes, datetime):
+            return Keep(hint, WithArgument(checked, hint))
+        if hint is float:
+            return Keep(float, lambda value: float(checked(value, (int, float))))
+        return _unchanged
 
     def of_class(self, model: Any) -> Instances | None:
         """Return the reader for a model class, or None if this is not one."""
@@ -214,6 +220,10 @@ class _Readers:
         self.known[model] = known = Instances(model, frozenset(names), read)
         readers.update((each.name, self.of(each.type)) for each in fields)
         return known
+
+
+def _unchanged(value: Any) -> Any:
+    return value
 
 
 def _union(readers: list[Reader], optional: bool) -> Reader:

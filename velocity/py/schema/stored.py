@@ -189,6 +189,32 @@ def _check_revealed(value: Any, json: Any) -> None:
         )
 
 
+def _changes_strings(settings: Any) -> bool:
+    """Whether a schema node or a config changes the case of strings, or strips them."""
+    names = "to_lower", "to_upper", "strip_whitespace"
+    return any(settings.get(name) or settings.get(f"str_{name}") for name in names)
+
+
+def _has_custom_dump(model: Any, nodes: list[Any]) -> bool:
+    """Whether a model is dumped with custom settings, or not by pydantic's own `model_dump`."""
+    import pydantic
+
+    if any(node.get(each) for node in nodes for each in _CUSTOM_SETTINGS):
+        return True
+    return getattr(model, "model_dump", None) is not pydantic.BaseModel.model_dump
+
+
+def _validation_options(nodes: list[Any], stores_aliases: bool) -> dict[str, Any]:
+    """Return the arguments with which validation finds the fields under their stored names."""
+    import pydantic
+
+    if tuple(map(int, pydantic.VERSION.split(".")[:2])) < (2, 11):
+        return {}
+    if not stores_aliases and any(map(_has_alias_of_another_field, nodes)):
+        return {"by_name": True, "by_alias": False}
+    return {"by_name": True}
+
+
 class PydanticCodec:
     """Converts between the instances of a pydantic model and their stored form."""
 
@@ -214,8 +240,15 @@ class PydanticCodec:
         self.has_private = bool(getattr(model, "__private_attributes__", None))
         self.is_root = issubclass(model, pydantic.RootModel)
         self.may_be_scalar = self.is_root or bool(decorators.model_serializers)
+        self._validators: dict[str, Any] = {}
+        self._needs_json = False  # until one of its values does
 
         nodes = list(schema_nodes(self._adapter.core_schema, set()))
+        self._inspect(nodes, config)
+        self._validation = _validation_options(nodes, self._stores_aliases)
+
+    def _inspect(self, nodes: list[Any], config: Any) -> None:
+        """Determine which of pydantic's features the nodes of the model's core schema use."""
         kinds = {node["type"] for node in nodes}
         # Only then can both modes of validation succeed, with different results.
         self._is_ambiguous = bool(kinds & {"union", "with-info"})
@@ -225,23 +258,9 @@ class PydanticCodec:
         configs = [config, *(node["config"] for node in nodes if node.get("config"))]
         self._bytes_modes = {each.get("val_json_bytes", "utf8") for each in configs}
         self.has_serializers = "json" in kinds or any("serialization" in node for node in nodes)
-        self.has_validators = any(kind.startswith("function") for kind in kinds) or any(
-            each.get(name) or each.get(f"str_{name}")
-            for each in (*nodes, *configs)
-            for name in ("to_lower", "to_upper", "strip_whitespace")
-        )
-        self._validators: dict[str, Any] = {}
-        self._validation: dict[str, Any] = {}
-        if tuple(map(int, pydantic.VERSION.split(".")[:2])) >= (2, 11):
-            self._validation["by_name"] = True
-            if not self._stores_aliases and any(map(_has_alias_of_another_field, nodes)):
-                self._validation["by_alias"] = False
-        self._needs_json = False  # until one of its values does
-        self._is_plain = (
-            kinds <= _PLAIN_NODES
-            and not any(node.get(each) for node in nodes for each in _CUSTOM_SETTINGS)
-            and getattr(model, "model_dump", None) is pydantic.BaseModel.model_dump
-        )
+        has_functions = any(kind.startswith("function") for kind in kinds)
+        self.has_validators = has_functions or any(map(_changes_strings, (*nodes, *configs)))
+        self._is_plain = kinds <= _PLAIN_NODES and not _has_custom_dump(self._model, nodes)
 
     @cached_property
     def serialized(self) -> frozenset[str]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import date, datetime
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -61,20 +61,32 @@ def values_equal(a: Any, b: Any, native_types: bool = True) -> bool:
             return a == b or (a != a and b != b)
         return bool(native_types and native.is_decimal(b) and b.is_finite() and a == b)
     if isinstance(a, (list, tuple)):
-        if not isinstance(b, (list, tuple)) or len(a) != len(b):
-            return False
-        return all(values_equal(x, y, native_types) for x, y in zip(a, b))
+        return _lists_equal(a, b, native_types)
     if isinstance(a, Mapping):
-        if not isinstance(b, Mapping) or len(a) != len(b):
-            return False
-        return all(
-            name in b and values_equal(value, b[name], native_types) for name, value in a.items()
-        )
+        return _objects_equal(a, b, native_types)
     if isinstance(a, date) and isinstance(b, date):
         return _same_instant(native.as_datetime(a), native.as_datetime(b))
     if native.is_decimal(b) and not b.is_finite():
         return False  # comparing a signaling NaN would raise
     return bool(a == b)
+
+
+def _lists_equal(a: Sequence[Any], b: Any, native_types: bool) -> bool:
+    if not isinstance(b, (list, tuple)) or len(a) != len(b):
+        return False
+    for x, y in zip(a, b):
+        if not values_equal(x, y, native_types):
+            return False
+    return True
+
+
+def _objects_equal(a: Mapping[Any, Any], b: Any, native_types: bool) -> bool:
+    if not isinstance(b, Mapping) or len(a) != len(b):
+        return False
+    for name, value in a.items():
+        if name not in b or not values_equal(value, b[name], native_types):
+            return False
+    return True
 
 
 def _same_instant(a: datetime, b: datetime) -> bool:

@@ -197,6 +197,12 @@ def _mark(
     converted = plain(value, default, native_types)
     if converted is not value:
         return ["value", converted]
+    return _mark_unconverted(value)
+
+
+def _mark_unconverted(value: Any) -> list[Any]:
+    """Encode a value that has no conversion as its base type, or else as a placeholder."""
+    kind = type(value)
     # Not sent as its base type, because the core has a specific error for it.
     if kind.__name__ in _MISSING_TYPES:
         return ["foreign", kind.__name__, str(value), None]
