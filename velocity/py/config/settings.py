@@ -387,6 +387,13 @@ class Config:
 
     def _check_combinations(self) -> None:
         """Check the combinations of settings that each mode requires or excludes."""
+        self._check_directory_use()
+        self._check_memory_limit()
+        if self.access is not None and self.cluster is not None:
+            _check_node_grants(self.access, self.cluster)
+
+    def _check_directory_use(self) -> None:
+        """Check `data_dir`, and the settings that require it."""
         mode = self.storage_mode
         if mode.durable and self.data_dir is None:
             raise ConfigError(f"data_dir is required for storage_mode {mode.value!r}")
@@ -407,6 +414,10 @@ class Config:
                 "cluster requires a data directory, and cannot be combined with share=True or "
                 "read_only=True"
             )
+
+    def _check_memory_limit(self) -> None:
+        """Check `max_memory` and `evict`."""
+        mode = self.storage_mode
         if self.max_memory is not None and mode.bounded:
             raise ConfigError(
                 f"max_memory must be None for storage_mode {mode.value!r}, got {self.max_memory}. "
@@ -420,8 +431,6 @@ class Config:
             )
         if self.evict and self.max_memory is None:
             raise ConfigError("evict=True requires max_memory, such as max_memory='64MB'")
-        if self.access is not None and self.cluster is not None:
-            _check_node_grants(self.access, self.cluster)
 
     @classmethod
     def from_dict(cls, settings: Mapping[str, Any]) -> Config:

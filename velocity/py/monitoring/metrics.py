@@ -102,6 +102,22 @@ class Metrics:
         except VelocityError:  # concurrently closed, or the server is unreachable
             return
         numbers = {name: value for name, value in figures.items() if value is not None}
+        yield from self._figures(numbers)
+        yield from self._health(health.checks)
+        if node:
+            if "term" in numbers:
+                gauge = self._families.GaugeMetricFamily
+                yield gauge("velocity_term", "Current Raft term.", value=numbers["term"])
+            yield from self._members(members, lags)
+        if "shard_documents" in numbers:
+            yield self._shards(numbers["shard_documents"])
+        if calls:
+            yield from self._calls(calls)
+        # During an outage, reading the queues would delay the scrape by a timeout.
+        if figures and level_of(health.checks.get("cluster", "ok")) is not Level.ERROR:
+            yield from self._queues(db)
+
+    def _figures(self, numbers: Mapping[str, Any]) -> Iterator[Any]:
         gauge, counter = self._families.GaugeMetricFamily, self._families.CounterMetricFamily
         for name, (of, help) in GAUGES.items():
             if of in numbers:  # a backend without an engine lacks some
@@ -118,28 +134,20 @@ class Metrics:
             if f"{part}_memory" in numbers:
                 memory.add_metric([part], numbers[f"{part}_memory"])
         yield memory
+
+    def _health(self, checks: Mapping[str, str]) -> Iterator[Any]:
+        gauge = self._families.GaugeMetricFamily
         healthy = gauge(
             "velocity_healthy", "0 if the health check fails, else 1.", labels=["check"]
         )
         warning = gauge(
             "velocity_warning", "1 if the health check reports a warning, else 0.", labels=["check"]
         )
-        for check, text in health.checks.items():
+        for check, text in checks.items():
             healthy.add_metric([check], level_of(text) is not Level.ERROR)
             warning.add_metric([check], level_of(text) is Level.WARNING)
         yield healthy
         yield warning
-        if node:
-            if "term" in numbers:
-                yield gauge("velocity_term", "Current Raft term.", value=numbers["term"])
-            yield from self._members(members, lags)
-        if "shard_documents" in numbers:
-            yield self._shards(numbers["shard_documents"])
-        if calls:
-            yield from self._calls(calls)
-        # During an outage, reading the queues would delay the scrape by a timeout.
-        if figures and level_of(health.checks.get("cluster", "ok")) is not Level.ERROR:
-            yield from self._queues(db)
 
     def _queues(self, db: Any) -> Iterator[Any]:
         try:

@@ -36,23 +36,36 @@ def recover(state: QueueState, ending: Ending) -> list[Held]:
     if late and handlers > 1 and ending.was_frozen:
         give_back(state, unstarted)
         return [each.held for each in late] + active
+    suspects = _settle_late(state, late, handlers)
+    if ending.crash is None:
+        give_back(state, active + unstarted)
+        return suspects
+    return suspects + _settle_crash(state, ending.crash, active, unstarted, handlers)
+
+
+def _settle_late(state: QueueState, late: list[Attempt], handlers: int) -> list[Held]:
+    """Fail the attempts that have exceeded their time limits, and return the suspects."""
     suspects = []
     for attempt in late:
         if handlers > 1 and is_exhausted(state.jobs.get(attempt.id) or {}):
             suspects.append(attempt.held)
         else:
             _fail(state, attempt.held, TIME_ENDED)
-    if ending.crash is None:
-        give_back(state, active + unstarted)
-        return suspects
+    return suspects
+
+
+def _settle_crash(
+    state: QueueState, crash: str, active: list[Held], unstarted: list[Held], handlers: int
+) -> list[Held]:
+    """Fail the only job that can have caused a crash, or else return the suspects."""
     if handlers:
         give_back(state, unstarted)
     else:  # a claim or a result may have caused it
         active = unstarted
     if len(active) == 1 and handlers <= 1:
-        _fail(state, active[0], ending.crash)
-        return suspects
-    return suspects + active
+        _fail(state, active[0], crash)
+        return []
+    return active
 
 
 def give_back(state: QueueState, jobs: list[Held]) -> None:

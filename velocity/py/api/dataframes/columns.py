@@ -152,23 +152,35 @@ def _selected_columns(
         raise QueryError(f"fields must be a list of field paths, got {type(fields).__name__}")
     named = [ID if path is None else path for path in checked_paths("fields", fields)]
     if isinstance(fields, Mapping):
-        if not all(isinstance(meaning, (int, float)) for meaning in fields.values()):
-            raise QueryError(
-                "fields must map each path to 1 (include) or 0 (exclude). Use aggregate() for "
-                "computed fields"
-            )
-        excluded = [path for path in named if not fields[path]]
-        kept = [path for path in named if fields[path] and path != ID]
+        kept, excluded = _split_by_flag(named, fields)
     else:
-        signed = [path for path in named if path.startswith("-") and not is_field(path)]
-        excluded = [path[1:] for path in signed]
-        kept = [path for path in named if path not in signed and path != ID]
+        kept, excluded = _split_by_sign(named, is_field)
     if kept and excluded not in ([], [ID]):
         raise QueryError("fields cannot mix included and excluded fields, except to exclude '_id'")
     for path in excluded:
         if "." in path:
             raise QueryError(f"fields can exclude only top-level fields, got {path!r:.80}")
     return None if excluded and not kept else [None, *kept], excluded
+
+
+def _split_by_flag(paths: list[str], flags: Mapping[str, Any]) -> tuple[list[str], list[str]]:
+    """Return the included paths of a projection dict, without the id, and the excluded ones."""
+    if not all(isinstance(flag, (int, float)) for flag in flags.values()):
+        raise QueryError(
+            "fields must map each path to 1 (include) or 0 (exclude). Use aggregate() for "
+            "computed fields"
+        )
+    excluded = [path for path in paths if not flags[path]]
+    return [path for path in paths if flags[path] and path != ID], excluded
+
+
+def _split_by_sign(
+    paths: list[str], is_field: Callable[[str], bool]
+) -> tuple[list[str], list[str]]:
+    """Like `_split_by_flag`, for a list. A leading "-" excludes, unless it is part of a name."""
+    signed = [path for path in paths if path.startswith("-") and not is_field(path)]
+    excluded = [path[1:] for path in signed]
+    return [path for path in paths if path not in signed and path != ID], excluded
 
 
 def _with_unique_names(data: Any) -> Any:

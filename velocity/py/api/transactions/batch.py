@@ -442,21 +442,40 @@ def checked_condition(
 ) -> Compare:
     where = f"compare {position}"
     if not isinstance(item, Compare) and isinstance(item, Mapping):
-        unknown = [name for name in item if name not in _KEYS]
-        if unknown:
-            raise QueryError(
-                f"{where}: unknown key {unknown[0]!r:.80}, expected one of {', '.join(_KEYS)}",
-                suggestions=similar(unknown[0], _KEYS),
-            )
-        missing = [name for name in ("collection", "id") if name not in item]
-        if missing:
-            raise QueryError(f"{where}: the key {missing[0]!r} is missing")
-        item = Compare(**item)
+        item = _compare_of(item, where)
     if not isinstance(item, Compare):
         raise QueryError(f"{where}: expected a Compare or a dict, got {type(item).__name__}")
     for name, value in (("collection", item.collection), ("id", item.id)):
         if not isinstance(value, str):
             raise QueryError(f"{where}: {name} must be a string, got {type(value).__name__}")
+    _check_expectations(item, where)
+    fields, default = item.fields, None if db is None else db._opened.default
+    if default is not None or plain(fields) is not fields:
+        fields = plain(fields, default, _has_native_types(db, item.collection))
+    item = replace(item, fields=fields, version=plain(item.version))
+    if isinstance(item.version, bool) or not isinstance(item.version, (int, type(None))):
+        raise QueryError(f"{where}: version must be an integer, got {item.version!r:.80}")
+    if not isinstance(item.exists, (bool, type(None))):
+        raise QueryError(f"{where}: exists must be a boolean, got {item.exists!r:.80}")
+    return item
+
+
+def _compare_of(item: Mapping[str, Any], where: str) -> Compare:
+    """Convert a condition that is written as a dict."""
+    unknown = [name for name in item if name not in _KEYS]
+    if unknown:
+        raise QueryError(
+            f"{where}: unknown key {unknown[0]!r:.80}, expected one of {', '.join(_KEYS)}",
+            suggestions=similar(unknown[0], _KEYS),
+        )
+    missing = [name for name in ("collection", "id") if name not in item]
+    if missing:
+        raise QueryError(f"{where}: the key {missing[0]!r} is missing")
+    return Compare(**item)
+
+
+def _check_expectations(item: Compare, where: str) -> None:
+    """Check that a condition expects something, and that its revision and fields are valid."""
     if item.expected_revision is not None:
         try:
             revision_parts(item.expected_revision)
@@ -468,15 +487,6 @@ def checked_condition(
         )
     if item.fields is not None and not is_object(item.fields):
         raise QueryError(f"{where}: fields must be a dict, got {type(item.fields).__name__}")
-    fields, default = item.fields, None if db is None else db._opened.default
-    if default is not None or plain(fields) is not fields:
-        fields = plain(fields, default, _has_native_types(db, item.collection))
-    item = replace(item, fields=fields, version=plain(item.version))
-    if isinstance(item.version, bool) or not isinstance(item.version, (int, type(None))):
-        raise QueryError(f"{where}: version must be an integer, got {item.version!r:.80}")
-    if not isinstance(item.exists, (bool, type(None))):
-        raise QueryError(f"{where}: exists must be a boolean, got {item.exists!r:.80}")
-    return item
 
 
 def _holds(collection: Collection, document: Document | None, condition: Compare) -> bool:

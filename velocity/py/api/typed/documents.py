@@ -400,14 +400,8 @@ class TypedDocuments(PymongoRemedies, Generic[T]):
         merges = not (replace or is_insert or value is None)
         fields: Any = value
         is_patch = merges and (isinstance(value, Mapping) or not binding.is_instance(value))
-        if is_patch and isinstance(value, Mapping):
-            fields = stored_fields(self._scope, value, key)
-            self._assignments.check(value)
-        elif is_patch:
-            whole = self._pair(key, fields)[1]  # its other fields are the model's defaults
-            own = {self._scope.root.child(name)[0] for name in binding.form.encode(value)}
-            fields = {name: each for name, each in whole.items() if name in own}
-            warn_of_defaults(binding, value, fields, "Pass a dict of the fields to change")
+        if is_patch:
+            fields = self._patch_fields(key, value)
         elif value is not None:
             fields = self._pair(key, fields, overwrites=not is_insert)[1]
         old = None if expected is None else stored_fields(self._scope, expected, key, False)
@@ -429,6 +423,18 @@ class TypedDocuments(PymongoRemedies, Generic[T]):
             consistency=consistency,
             expected_revision=expected_revision,
         )
+
+    def _patch_fields(self, key: str, patch: Any) -> Any:
+        """Return the stored fields that a dict, or an instance of another class, changes."""
+        if isinstance(patch, Mapping):
+            fields = stored_fields(self._scope, patch, key)
+            self._assignments.check(patch)
+            return fields
+        whole = self._pair(key, patch)[1]  # its other fields are the model's defaults
+        own = {self._scope.root.child(name)[0] for name in self._binding.form.encode(patch)}
+        fields = {name: each for name, each in whole.items() if name in own}
+        warn_of_defaults(self._binding, patch, fields, "Pass a dict of the fields to change")
+        return fields
 
     def scan(
         self,

@@ -165,20 +165,7 @@ def _is_to_number(argument: Any) -> bool:
 def _arguments(scope: Scope, operator: str, argument: Any) -> tuple[Any, list[Place]]:
     """Convert positional or named arguments. Return the places of those that are values."""
     if is_object(argument) and operator not in _TAKING_OBJECTS:
-        made, places = {}, []
-        for name, each in argument.items():
-            if name in ("if", "case"):
-                made[name] = ordinary(scope, operator, each)
-            elif name == "sortBy":
-                made[name] = stored_order(scope, each)
-            elif name == "branches" and isinstance(each, (list, tuple)):
-                branches = [_arguments(scope, operator, branch) for branch in each]
-                made[name] = [stored for stored, _ in branches]
-                places += [place for _, inner in branches for place in inner]
-            else:
-                made[name], place = converted(scope, each)
-                places.append(place)
-        return made, places
+        return _named_arguments(scope, operator, argument)
     if not isinstance(argument, (list, tuple)):
         stored, place = converted(scope, argument)
         return stored, [place]
@@ -188,6 +175,23 @@ def _arguments(scope: Scope, operator: str, argument: Any) -> tuple[Any, list[Pl
     if operator in _RANGES + _EQUALITIES and len(values) == 2:
         values = [_compared(operator, argument, values, index) for index in (0, 1)]
     return [each.stored for each in values], [each.place for each in values]
+
+
+def _named_arguments(scope: Scope, operator: str, argument: Any) -> tuple[Any, list[Place]]:
+    made, places = {}, []
+    for name, each in argument.items():
+        if name in ("if", "case"):
+            made[name] = ordinary(scope, operator, each)
+        elif name == "sortBy":
+            made[name] = stored_order(scope, each)
+        elif name == "branches" and isinstance(each, (list, tuple)):
+            branches = [_arguments(scope, operator, branch) for branch in each]
+            made[name] = [stored for stored, _ in branches]
+            places += [place for _, inner in branches for place in inner]
+        else:
+            made[name], place = converted(scope, each)
+            places.append(place)
+    return made, places
 
 
 def _compared(operator: str, operands: Any, values: list[Value], index: int) -> Value:
