@@ -10,6 +10,7 @@ import pytest
 
 import velocity
 from support.cluster.deployment import VELOCITY, environment_for
+from support.releases import queue_slots
 from support.releases.archives import each_store
 from support.releases.manifests import definition_in, rows_in, state_of
 from support.waiting import DEADLINE
@@ -45,3 +46,14 @@ def test_export_is_imported(archive, format, tmp_path):
                 if archive.manifest.get("schemas"):
                     assert definition_in(state) == definition_in(expected), name
                 check_documents(rows_in(state), rows_in(expected))
+
+
+@each_store("queue exports")
+def test_exported_queue_continues(archive, tmp_path):
+    for file in archive.manifest["exports"]:
+        target = tmp_path / f"from {file}"
+        command = [*VELOCITY, "import", "-d", target, archive.path / file, "-c", queue_slots.NAME]
+        command += ["--id-field", "_id"] if file.endswith(".csv") else []
+        subprocess.run(command, env=environment_for(sys.executable), check=True, timeout=DEADLINE)
+        with velocity.open(target) as db:
+            queue_slots.check_and_work(db, archive.manifest["queue_slots"])

@@ -11,7 +11,7 @@ from typing import NamedTuple
 import pytest
 
 STORES = Path(__file__).parents[2] / "releases" / "stores"
-RELEASES = ["format-1", "0.1.0", "0.2.0", "0.3.0"]  # oldest first
+RELEASES = ["format-1", "0.1.0", "0.2.0", "0.3.0", "0.4.0"]  # oldest first
 # A store's kind selects its tests. The first pattern that matches its name applies.
 KINDS = {
     "backups*": "backups",
@@ -22,6 +22,7 @@ KINDS = {
     "exports*": "exports",
     "frameworks": "frameworks",
     "mongodb*": "mongodb",
+    "queue-exports": "queue exports",
     "queue-rules": "queue rules",
     "queues": "queues",
     "search": "search",

@@ -10,13 +10,14 @@ from typing import Any
 import pytest
 
 import velocity
-from support.releases import memoized, queue_rules, queues
+from support.releases import memoized, queue_rules, queue_slots, queues
 from support.releases.manifests import decode, definition_in, fingerprint, row_of, rows_in, state_of
 from support.waiting import DEADLINE
 from velocity import Collection, VelocityDB
 
 MODES = ["memory-first", "hybrid", "persistent"]
-QUEUE_CHECKS = {"queues": queues, "queue_rules": queue_rules}  # by their keys in a manifest
+# By their keys in a manifest.
+QUEUE_CHECKS = {"queues": queues, "queue_rules": queue_rules, "queue_slots": queue_slots}
 PROBE = "new in this release"  # the id of the document that is inserted into each collection
 
 
@@ -76,6 +77,8 @@ class ExpectedDatabase:
             memoized.check_results(db, self.manifest["memoized"])
             for name in memoized.COLLECTIONS:
                 db[name].delete_many(set(db[name]) - self.rows[name].keys())
+        if "memoized functions" in self.manifest:
+            memoized.check_functions(db)
         if "names" in self.manifest:
             assert sorted(db.list_collections()) == self.manifest["names"]
         for name, id, revision, matches in self.manifest.get("revisions", ()):

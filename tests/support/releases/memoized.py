@@ -56,3 +56,18 @@ def check_results(db: velocity.VelocityDB, expected: dict) -> None:
     for name, (args, kwargs) in (STABLE_CALLS | unstable_calls(db)).items():
         assert fingerprint([plain(*args, **kwargs), keyed(*args, **kwargs)]) == expected[name]
     assert not computed & STABLE_CALLS.keys()
+
+
+def double(n: int) -> int:
+    return 2 * n
+
+
+def square(n: int) -> int:
+    return n * n
+
+
+def check_functions(db: velocity.VelocityDB) -> None:
+    """Check that each function finds its own result. The stored ids depend on their names."""
+    cached = [db.memoize(collection="shared")(function) for function in (double, square)]
+    assert [function(5) for function in cached] == [10, 25]
+    assert [function.cache_info().misses for function in cached] == [0, 0]

@@ -34,7 +34,7 @@ GENERIC_CODES = {"invalid_data", "invalid_query", "unique_violation"}  # may bec
 
 def replay(address: tuple[str, int], recording: dict) -> bytes:
     """Send the requests, check each response, and return the backup that the client took."""
-    connections, positions, backup = {}, {}, b""
+    connections, positions, tokens, backup = {}, {}, {}, b""
     with ExitStack() as stack:
         for number, *encoded in recording["exchanges"]:
             if number not in connections:
@@ -49,9 +49,14 @@ def replay(address: tuple[str, int], recording: dict) -> bytes:
                 continue
             if method == "_changes":
                 frames = with_positions(request, positions).frame()
+            for recorded, token in tokens.items():
+                frames = frames.replace(recorded, token)
             new = exchange(connection, frames)
             label = f"response {request.number} ({method or request.kind})"
             assert (new.number, new.kind) == (old.number, old.kind), f"{label}: {new.payload!r}"
+            if method == "_open_snapshot":
+                tokens[token_in(old)] = token_in(new)
+                new = new._replace(payload=new.payload.replace(token_in(new), token_in(old)))
             assert_equivalent(*comparable(request, new, old, recording), recording["begun"], label)
             if method == "_changes":
                 positions[repr(position_in(old))] = position_in(new)
@@ -77,6 +82,12 @@ def download_backup(connection: BinaryIO, frames: bytes) -> bytes:
 def position_in(response: Message) -> Any:
     _, (_, _, position, *_) = response.body()["value"]
     return position
+
+
+def token_in(response: Message) -> bytes:
+    """Return the random token of a snapshot."""
+    _, (token, _) = response.body()["value"]
+    return token
 
 
 def with_positions(request: Message, positions: dict) -> Message:

@@ -51,11 +51,12 @@ RETURNED_ONLY = """
     IndexInfo Job JobInfo Listener Lock Member Method Position QueryResult Queue RepairReport
     ReplicaCheck ScheduleInfo SearchHit Stats TransactResult Transaction TypedCASResult
     TypedChangeEvent TypedCollection TypedResult TypedSearchHit TypedTransaction TypedWatch
-    VerifyReport Watch
+    VerifyReport Watch AsyncSnapshot Snapshot
 """.split()
 # Other packages derive from these, so they must not gain an abstract method.
 SUBCLASSED = """
-    Admin Backend CollectionHandle DocumentScan StorageAdmin StorageBackend StorageCollection
+    Admin Backend BackendSnapshot CollectionHandle DocumentScan StorageAdmin StorageBackend
+    StorageCollection
 """.split()
 # Members that are internal although their names have no underscore.
 INTERNAL = {
@@ -68,6 +69,7 @@ INTERNAL = {
     "VelocityError": "amend effect from_error position_noun",
     # These only raise an error that suggests another call.
     "object": "count_documents delete_one insert_one replace_one update_many update_one",
+    "Document": "__delitem__ __setitem__ clear copy pop popitem setdefault update",
     "QueryResult": "__delitem__ __setitem__ append clear extend insert limit pop remove reverse "
     "skip sort",
     "TypedResult": "limit skip sort",
@@ -146,7 +148,8 @@ def _describe_class(cls: type, with_constructor: bool) -> Entry:
     elif with_constructor:
         entry["call"] = method_signature(cls, cls, "__init__")
     if dataclasses.is_dataclass(cls):
-        entry["match"] = [name for name in cls.__match_args__ if not _is_internal(cls, name)]
+        public = [name for name in cls.__match_args__ if not name.startswith("_")]
+        entry["match"] = [name for name in public if not _is_internal(cls, name)]
         for field in dataclasses.fields(cls):
             if not field.name.startswith("_") and not _is_internal(cls, field.name):
                 members[field.name] = "attribute"
