@@ -51,7 +51,7 @@ RETURNED_ONLY = """
     IndexInfo Job JobInfo Listener Lock Member Method Position QueryResult Queue RepairReport
     ReplicaCheck ScheduleInfo SearchHit Stats TransactResult Transaction TypedCASResult
     TypedChangeEvent TypedCollection TypedResult TypedSearchHit TypedTransaction TypedWatch
-    VerifyReport Watch AsyncSnapshot Snapshot
+    VerifyReport Watch AsyncSnapshot
 """.split()
 # Other packages derive from these, so they must not gain an abstract method.
 SUBCLASSED = """
@@ -134,7 +134,9 @@ def _exports(module_name: str) -> dict[str, Any]:
 
 def _describe(value: object) -> Entry:
     if isinstance(value, type):
-        return _describe_class(value, with_constructor=value.__name__ not in RETURNED_ONLY)
+        # ColonyOS also has a class named Snapshot, which programs create.
+        is_returned = value.__name__ in RETURNED_ONLY or value is velocity.Snapshot
+        return _describe_class(value, with_constructor=not is_returned)
     if callable(value):
         return {"function": signature(value)}
     return {"value": stable_repr(value)}
@@ -148,8 +150,7 @@ def _describe_class(cls: type, with_constructor: bool) -> Entry:
     elif with_constructor:
         entry["call"] = method_signature(cls, cls, "__init__")
     if dataclasses.is_dataclass(cls):
-        public = [name for name in cls.__match_args__ if not name.startswith("_")]
-        entry["match"] = [name for name in public if not _is_internal(cls, name)]
+        entry["match"] = [name for name in cls.__match_args__ if not _is_internal(cls, name)]
         for field in dataclasses.fields(cls):
             if not field.name.startswith("_") and not _is_internal(cls, field.name):
                 members[field.name] = "attribute"
@@ -159,6 +160,8 @@ def _describe_class(cls: type, with_constructor: bool) -> Entry:
 
 
 def _is_internal(cls: type, name: str) -> bool:
+    if cls.__name__ == "Method" and name.startswith("_") and name not in PROTOCOLS:
+        return True
     return any(name in INTERNAL.get(base.__name__, "").split() for base in cls.__mro__)
 
 
