@@ -65,6 +65,7 @@ static bool read_v2(const char *group, const char *statistics, figures *out) {
                            statistic(statistics, "slab_reclaimable", 0);
     if (!current) return false;
     out->used = less(current, reclaimable);
+    /* memory.high does not count, because it kills no process. */
     out->left = less(read_number(group, "max", UNLIMITED), out->used);
     out->swap_left =
         less(read_number(group, "swap.max", UNLIMITED), read_number(group, "swap.current", 0));

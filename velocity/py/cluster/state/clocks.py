@@ -10,7 +10,7 @@ from collections.abc import Mapping
 
 from velocity._core.document import Document
 
-Clock = tuple[int, str]  # a stamp, and the node that issued it
+Clock = tuple[int, str]  # a stamp, and the node that issued it; the greater node wins a tie
 NEVER: Clock = (0, "")
 ALL_NODES = ""  # the origin of a stamp that the watermarks of all nodes have reached
 _SEPARATOR = "\0"  # sorts before every character of a node's name

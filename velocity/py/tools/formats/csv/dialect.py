@@ -72,6 +72,7 @@ def export_separator(start: bytes, options: ReadOptions) -> str | None:
     """Return the delimiter if the file begins like one that export writes, else None.
 
     The first cell of an export is _id, or a byte-order mark and the quoted name of the id field.
+    Nothing is guessed in such a file: its first row is the header, and no row is skipped.
     """
     text = start.decode("utf-8", "replace")
     found = _FIRST_CELL.match(text.removeprefix("\ufeff"))
