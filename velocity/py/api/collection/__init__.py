@@ -40,10 +40,10 @@ REQUIRED: Any = object()  # pop has no default
 
 
 class Collection(  # type: ignore[misc]  # `update` changes one document, unlike a dict's
-    CollectionDocuments,
+    CollectionTables,  # the API reference lists the members from the last base to the first
     CollectionFilteredWrites,
-    CollectionTables,
     CollectionQueries,
+    CollectionDocuments,
     MutableMapping[str, Any],
 ):
     """A named set of documents, each with a unique string id.
