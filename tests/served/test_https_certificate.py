@@ -1,6 +1,9 @@
-"""The certificate of the web console and the ColonyOS API: an error names the file and its problem."""
+"""The certificate of the web console and the ColonyOS API: its files, and its session tickets."""
 
 from __future__ import annotations
+
+import ssl
+from contextlib import suppress
 
 import pytest
 
@@ -34,3 +37,20 @@ def test_files_may_have_a_byte_order_mark_and_crlf(tmp_path):
     for path in (tls.cert, tls.key):
         path.write_bytes(path.read_text().replace("\n", "\r\n").encode("utf-8-sig"))
     HTTPSCertificate(str(tls.cert), str(tls.key), "API")
+
+
+def test_a_handshake_ends_with_one_session_ticket(tmp_path):
+    """Each ticket is a record. Reading the client's `session` instead would leak it in CPython."""
+    tls = issue_certificates(tmp_path, "a")["a"]
+    context = HTTPSCertificate(str(tls.cert), str(tls.key), "API").context()
+    trust = ssl.create_default_context(cafile=tls.ca)
+    trust.check_hostname = False
+    to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
+    server = context.wrap_bio(to_server, to_client, server_side=True)
+    client = trust.wrap_bio(to_client, to_server)
+    for end in (client, server) * 3:  # the server may request another key share
+        with suppress(ssl.SSLWantReadError):
+            end.do_handshake()
+    assert server.version() == "TLSv1.3"
+    header, rest = to_client.read(5), to_client.read()
+    assert 0 < int.from_bytes(header[3:], "big") == len(rest)

@@ -122,7 +122,11 @@ class HTTPSCertificate(Certificates[ssl.SSLContext]):
 
     def _load(self, *paths: str) -> ssl.SSLContext:
         *_, cert, key = paths
-        return presenting_context(cert, key, server=True)
+        context = presenting_context(cert, key, server=True)
+        # One ticket lets a proxy resume its session. OpenSSL's second one would add to the cost of
+        # every handshake, and clients such as pycolonies make one per request and never resume.
+        context.num_tickets = 1
+        return context
 
     def _describe(self, problem: ConfigError) -> str:
         return f"{self._server}: the previous certificate stays in use: {problem}"
