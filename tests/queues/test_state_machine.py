@@ -174,7 +174,7 @@ def test_the_deepest_body_is_claimed_but_cannot_wait_as_a_replacement(queue):
 def test_clearing_the_collection_removes_its_rules(queue):
     queue.pause()
     assert queue.claim() is None
-    queue._jobs.clear()
+    queue.jobs.clear()
     assert queue.put(1) and bodies(queue) == [1]
 
 

@@ -162,10 +162,12 @@ def test_writes_leave_the_rules(queue):
     assert jobs.find_one_and_delete({"seen": None}) is None
     assert jobs.delete_where({"topic": "mail"}) == 1
     assert jobs.popitem()[0] in IDS and jobs
-    jobs.clear()
+    jobs.delete_where({})
     with pytest.raises(KeyError):
         jobs.popitem()
     assert not jobs and rules(queue) == before
+    jobs.clear()
+    assert queue.paused_topics() == queue.schedules() == []
 
 
 @pytest.mark.needs("synchronous_api")
@@ -205,7 +207,7 @@ def test_asyncio(scratch):
             assert found[1]["due"] / 1e9 < time.time() + 1.5 * HOUR and await job.done()
             async with db.transaction():
                 with pytest.warns(velocity.UsageWarning):
-                    await jobs.clear()
+                    await jobs.delete_where({})
             assert await queue.paused("mail")
 
     run_async(main())

@@ -72,6 +72,8 @@ class JobsView(ProxyCollection):
         jobs, name = self._jobs, method.name
         if method.writes_documents:
             check_write(jobs)
+        if name == "clear":  # it resets the queue, with its rules
+            return method.invoke(jobs, *args, **kwargs)
         if method._is_composed:
             return function(self, *args, **kwargs)
         if method.is_property:
