@@ -40,6 +40,7 @@ def test_a_storage_backend_can_load_its_pickles_of_an_earlier_release(name):
         ("storage.primitives", "Change"),
         ("storage.primitives", "Record"),
         ("api.memoized", "CacheInfo"),
+        ("copying.copy", "copy"),
         ("cluster.node.node", "NodeFailedError"),
     ],
 )
