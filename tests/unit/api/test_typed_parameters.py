@@ -1,12 +1,12 @@
 """Typed methods accept their own names of parameters, and those of the untyped methods."""
 
-import asyncio
 from dataclasses import dataclass
 
 import pytest
 
 import velocity
 import velocity.aio
+from support.waiting import run_async
 
 
 @dataclass
@@ -39,7 +39,7 @@ def test_asyncio_accepts_the_untyped_names():
             assert await users.setdefault(id="a", default=User("Bob")) == User("Ada")
             assert await users.pop(id="a") == User("Ada")
 
-    asyncio.run(main())
+    run_async(main())
 
 
 def test_an_argument_is_passed_exactly_once(users):
