@@ -59,12 +59,12 @@ def test_a_corrected_file_repairs_a_column(bad, db, file):
 
 def test_replacing_only_some_strings_with_numbers_warns(db, file):
     shops = db.create_collection("shops")
-    shops.import_file(file("k,zip\na,00601\nb,10001\n"), id_field="k")
+    shops.import_file(file("k,zip\na,6O1\nb,10001\n"), id_field="k")
     with pytest.warns(UsageWarning, match="the stored documents have string"):
         shops.import_file(file("k,zip\nb,10001\nc,90210\n"), id_field="k")
 
 
-@pytest.mark.parametrize("codes", [["A12", "B7", "300"], ["00601", "00602", "10001"]])
+@pytest.mark.parametrize("codes", [["A12", "B7", "300"], ["00601", "90210", "10001"]])
 def test_a_column_of_codes_stays_strings_if_a_file_has_only_digits(db, file, codes):
     parts = db.create_collection("parts")
     rows = "".join(f"p{n},{code}\n" for n, code in enumerate(codes))

@@ -59,8 +59,10 @@ def _for_amounts(name: str, texts: list[str], markers: list[str], options: ReadO
 
 
 def are_codes(sample: Iterable[str]) -> bool:
-    """Return whether most texts are no amounts or dates, so that no bad cell made them strings."""
+    """Return whether the texts are meant as strings, rather than numbers beside a bad cell."""
     texts = [text for text in map(str.strip, sample) if text and not is_null_marker(text)]
+    if any(text.isdigit() and _CODE.fullmatch(text) for text in texts):  # a leading zero
+        return True
     codes = [
         text
         for text in texts
