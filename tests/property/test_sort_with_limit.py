@@ -76,6 +76,16 @@ def test_pages_concatenate_to_the_sorted_result(kind, seed, index, descending):
                     assert keys(found, descending) == whole
 
 
+@pytest.mark.parametrize("least", [-(2**63), -(2**63) + 1])
+@pytest.mark.parametrize("sort", ["k", "-k"])
+def test_the_least_integers_are_found_in_cached_columns(least, sort):
+    with velocity.open() as db:
+        c = db.create_collection("c")
+        c.put_many((f"d{n}", {"k": least}) for n in range(COUNT))
+        for _ in range(3):
+            assert [doc["k"] for doc in c.find({}, sort, limit=3)] == [least] * 3
+
+
 def test_top_result_is_correct_during_concurrent_writes():
     """One document stays at 50 while others alternate between 100 and 0, so 0 is never the top."""
     with velocity.open() as db:

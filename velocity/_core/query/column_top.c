@@ -134,6 +134,8 @@ static vel_status find(top_rows *t, const column_filter *filter, const column_re
             if (!load_u64(matches + i)) continue;
             for (size_t n = i; n < i + 8; n++) {
                 if (!matches[n]) continue;
+                /* block_keys has not checked a block that it returned as it is. */
+                if (keys != buffer && keys[n] <= KEY_NAN) return VEL_NOT_FOUND;
                 top_row row = {keys[n] ^ t->flip, tags[at + n]};
                 if (!t->has_cutoff || compare_rows(&row, &t->cutoff) < 0) t->rows[t->count++] = row;
             }
