@@ -196,7 +196,7 @@ def leases_are_too_short(monkeypatch):
     monkeypatch.setattr(
         ReplicatedJobStore,
         "take",
-        lambda self, topics, count, lease, *rest: take(self, topics, count, lease // 100, *rest),
+        lambda self, request: take(self, request._replace(lease=request.lease // 100)),
     )
 
 
