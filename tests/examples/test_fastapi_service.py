@@ -148,6 +148,7 @@ def test_revenue_is_exact_and_by_month(tmp_path):
 def test_example_passes_mypy_strict():
     pytest.importorskip("mypy")
     command = [sys.executable, "-m", "mypy", "--config-file=", "--strict"]
+    command.append("--follow-imports=silent")  # as for an installed package
     command.append(str(EXAMPLES / "fastapi_service"))
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=DEADLINE)
     assert done.returncode == 0, done.stdout

@@ -12,7 +12,7 @@ from support.waiting import DEADLINE
 
 ROOT = Path(__file__).parents[3]
 CORE, SUPPORT = ROOT / "velocity/_core", ROOT / "tests/support/preemption"
-SOURCES = "base/*.c", "value/*.c", "log/mapped.c", "serve/protocol/fast_path.c"
+SOURCES = "platform/*.c", "base/*.c", "value/*.c", "log/mapped.c", "serve/protocol/fast_path.c"
 
 pytestmark = [
     pytest.mark.slow,
