@@ -156,16 +156,19 @@ def test_each_typed_job_is_claimed_once(example):
 
 
 @pytest.mark.races("docs/guides/typed-collections.md#optimistic-locking")
-def test_one_swap_of_each_version_succeeds(example):
+def test_one_swap_of_each_revision_succeeds(example):
     pytest.importorskip("pydantic")
     swap = example.prepare("job =", "print(second")
 
     def work():
         first, second = swap(names := dict(example.names))
         assert second.startswith("False")
-        return [names["job"].version] if first == "True" else []
+        return [names["job"].revision] if first == "True" else []
 
-    assert sorted(example.race(work)) == list(range(3, example["jobs"]["j1"].version)) != []
+    before = example["jobs"].untyped["j1"].version
+    swapped = example.race(work)
+    writes = example["jobs"].untyped["j1"].version - before
+    assert len(swapped) == len(set(swapped)) == writes > 0
 
 
 @pytest.mark.races("docs/guides/typed-collections.md#transactions")

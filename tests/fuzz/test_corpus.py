@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 import struct
 import tempfile
+import warnings
 from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
@@ -183,7 +184,9 @@ def backup(data):
     with tempfile.TemporaryDirectory() as directory:
         path = Path(directory, "backup")
         path.write_bytes(data)
-        report = velocity.verify(path)
+        with warnings.catch_warnings():
+            warnings.filterwarnings("ignore", "the chain of .* is broken")  # it has no base
+            report = velocity.verify(path)
         try:
             velocity.restore(path, Path(directory, "new"))
         except BackupError:  # an incremental backup needs its base
