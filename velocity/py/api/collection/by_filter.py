@@ -1,10 +1,13 @@
 """Updates and deletions of the documents that match a filter."""
 
+# A method that passes its handle on declares `self` as the whole Collection.
+# mypy: disable-error-code="misc"
+
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
 from velocity._core.foreign import TimeToLive
@@ -127,7 +130,7 @@ class CollectionFilteredWrites(CollectionDefinition):
     @accepts_batch_size
     @intercepted
     def update_where(
-        self,
+        self: Collection,
         filter: Filter,
         fields: Mapping[str, Any] | Objects,
         *,
@@ -167,8 +170,7 @@ class CollectionFilteredWrites(CollectionDefinition):
                 attempts to fail.
         """
         filter = self._plain_filter(filter)
-        collection = cast("Collection", self)
-        update = filtered_writes.CompiledUpdate(collection, fields, filter, array_filters)
+        update = filtered_writes.CompiledUpdate(self, fields, filter, array_filters)
         update.validate()
         self._check_level(consistency, True)
         return self._update_where(filter, update, limit, upsert)
@@ -176,7 +178,7 @@ class CollectionFilteredWrites(CollectionDefinition):
     @accepts_batch_size
     @intercepted
     def delete_where(
-        self,
+        self: Collection,
         filter: Filter,
         *,
         limit: int | None = None,
@@ -203,12 +205,12 @@ class CollectionFilteredWrites(CollectionDefinition):
         """
         filter = self._plain_filter(filter)
         self._check_level(consistency, True)
-        return filtered_writes.delete_where(cast("Collection", self), filter, limit)
+        return filtered_writes.delete_where(self, filter, limit)
 
     # --- steps and hooks; the core's methods call them when they leave their fast paths ---
 
     def _claim(
-        self,
+        self: Collection,
         filter: Filter,
         changes: Any,
         sort: Any,
@@ -217,37 +219,40 @@ class CollectionFilteredWrites(CollectionDefinition):
         ttl: TimeToLive | None = None,
         array_filters: Objects | None = None,
     ) -> Document | None:
-        collection = cast("Collection", self)
         filter = self._plain_filter(filter)
-        update = filtered_writes.CompiledUpdate(collection, changes, filter, array_filters)
-        return filtered_writes.update_first(collection, update, sort, upsert, return_new, ttl)
+        update = filtered_writes.CompiledUpdate(self, changes, filter, array_filters)
+        return filtered_writes.update_first(self, update, sort, upsert, return_new, ttl)
 
-    def _take(self, filter: Mapping[str, Any], sort: Any) -> Document | None:
-        taken: Document | None = filtered_writes.take(cast("Collection", self), filter, sort)
+    def _take(self: Collection, filter: Mapping[str, Any], sort: Any) -> Document | None:
+        taken: Document | None = filtered_writes.take(self, filter, sort)
         return taken
 
     def _update_where(
-        self,
+        self: Collection,
         filter: Mapping[str, Any],
         update: filtered_writes.CompiledUpdate,
         limit: int | None,
         upsert: bool,
     ) -> int:
-        return filtered_writes.update_where(cast("Collection", self), filter, update, limit, upsert)
+        return filtered_writes.update_where(self, filter, update, limit, upsert)
 
-    def _write_matches(self, write: filtered_writes.FilteredWrite) -> int:
-        return filtered_writes.write_matches(cast("Collection", self), write)
+    def _write_matches(self: Collection, write: filtered_writes.FilteredWrite) -> int:
+        return filtered_writes.write_matches(self, write)
 
-    def _insert_unless_found(self, filter: Mapping[str, Any], insert: Op, strict: bool) -> bool:
-        return filtered_writes.insert_unless_found(cast("Collection", self), filter, insert, strict)
+    def _insert_unless_found(
+        self: Collection, filter: Mapping[str, Any], insert: Op, strict: bool
+    ) -> bool:
+        return filtered_writes.insert_unless_found(self, filter, insert, strict)
 
     def _insert_and_return(
-        self, filter: Mapping[str, Any], insert: Op, strict: bool
+        self: Collection, filter: Mapping[str, Any], insert: Op, strict: bool
     ) -> Document | None:
-        return filtered_writes.insert_and_return(cast("Collection", self), filter, insert, strict)
+        return filtered_writes.insert_and_return(self, filter, insert, strict)
 
-    def _in_batches(self, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> int:
-        return batched_writes.write_in_batches(cast("Collection", self), name, args, kwargs)
+    def _in_batches(
+        self: Collection, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]
+    ) -> int:
+        return batched_writes.write_in_batches(self, name, args, kwargs)
 
     def _returned_part(self, fields: Any) -> Callable[[Document | None], Document | None]:
         return returned_part(self._plain(fields), self._native_types)
@@ -261,14 +266,14 @@ class CollectionFilteredWrites(CollectionDefinition):
 
     _observes_expiry = True  # whether the condition of `_observed` fails if a match has expired
 
-    def _observed(self) -> tuple[Collection, Any]:
+    def _observed(self: Collection) -> tuple[Collection, Any]:
         """Return a handle for searches, and the `expected` of a condition "unchanged" that fails if
         their results are outdated. Call it before the searches."""
-        return cast("Collection", self), self.change_count
+        return self, self.change_count
 
-    def _upsert_lock(self) -> AbstractContextManager[object] | None:
+    def _upsert_lock(self: Collection) -> AbstractContextManager[object] | None:
         """Held from an upsert's last search to its insert. None if the backend has no such lock."""
-        lock = self._backend.lock_collections([cast("Collection", self)])
+        lock = self._backend.lock_collections([self])
         return lock or locks.shared_lock((id(self._backend), self.name, self._number))
 
     def _backfill(self, id: str, filter: Mapping[str, Any], fields: Mapping[str, Any]) -> bool:
@@ -279,10 +284,10 @@ class CollectionFilteredWrites(CollectionDefinition):
         """Return the document that a claim writes."""
         return self._tentative().find_one(filter, sort)
 
-    def _candidate_ids(self, filter: Mapping[str, Any]) -> Iterator[str]:
+    def _candidate_ids(self: Collection, filter: Mapping[str, Any]) -> Iterator[str]:
         """Yield the id of every document that matches until the end, possibly with duplicates and
         other ids. Read them in `_repeatable`."""
-        return batched_writes.all_ids(cast("Collection", self))
+        return batched_writes.all_ids(self)
 
     def _prefetched(self, ids: Iterator[str]) -> Iterator[str]:
         """Return the ids of documents that are about to be written. A backend may read ahead."""

@@ -1,10 +1,13 @@
 """The definition of a collection: its name, consistency level, schema and indexes."""
 
+# A method that passes its handle on declares `self` as the whole Collection.
+# mypy: disable-error-code="misc"
+
 from __future__ import annotations
 
 from abc import abstractmethod
 from collections.abc import Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import ConsistencyError, SchemaError
 from velocity._core.suggestions import similar
@@ -50,18 +53,18 @@ class CollectionDefinition(QueryExecutor):
 
     @property
     @intercepted
-    def change_count(self) -> int:
+    def change_count(self: Collection) -> int:
         """A counter that increases with every change to this collection."""
-        return self._backend.change_count(cast("Collection", self))
+        return self._backend.change_count(self)
 
     @property
     @intercepted
-    def schema(self) -> Schema | None:
+    def schema(self: Collection) -> Schema | None:
         """A copy of the collection's schema, or None. Use `evolve` to change it."""
-        return self._backend.schema(cast("Collection", self))
+        return self._backend.schema(self)
 
     @intercepted
-    def evolve(self, new_schema: Schema | Mapping[str, Any] | None) -> None:
+    def evolve(self: Collection, new_schema: Schema | Mapping[str, Any] | None) -> None:
         """Change the collection's schema, while it stays in use.
 
         Existing documents get the default values of the fields that they lack.
@@ -79,10 +82,10 @@ class CollectionDefinition(QueryExecutor):
         schema = None if new_schema is None else schema_of(new_schema)
         if schema is not None:
             schema._check_types(self._native_types)
-        self._backend.evolve(cast("Collection", self), schema)
+        self._backend.evolve(self, schema)
 
     @intercepted
-    def migrate_types(self, types: Mapping[str, str]) -> Collection:
+    def migrate_types(self: Collection, types: Mapping[str, str]) -> Collection:
         """Turn on native types, and convert stored strings and numbers to them atomically.
 
         Writes to the collection wait meanwhile. Its existing handles and change streams then raise
@@ -105,23 +108,23 @@ class CollectionDefinition(QueryExecutor):
         """
         from velocity.py.api.definitions.migration import migrate_types
 
-        return migrate_types(cast("Collection", self), types)
+        return migrate_types(self, types)
 
     @property
     @intercepted
-    def shard(self) -> bool:
+    def shard(self: Collection) -> bool:
         """False if the collection belongs on one shard of a sharded MongoDB."""
-        return not self._backend.is_unsharded(cast("Collection", self))
+        return not self._backend.is_unsharded(self)
 
     @property
     @intercepted
-    def indexes(self) -> list[IndexInfo]:
+    def indexes(self: Collection) -> list[IndexInfo]:
         """The collection's indexes, in the order in which they were created."""
-        return self._backend.indexes(cast("Collection", self))
+        return self._backend.indexes(self)
 
     @intercepted
     def create_index(
-        self,
+        self: Collection,
         fields: IndexFields,
         unique: bool = False,
         where: Filter = None,
@@ -152,11 +155,11 @@ class CollectionDefinition(QueryExecutor):
         from velocity.py.api.definitions.indexes import index_definition
 
         index = index_definition(fields, unique, self._plain(where), name)
-        self._backend.create_index(cast("Collection", self), index)
+        self._backend.create_index(self, index)
         return index.name
 
     @intercepted
-    def drop_index(self, name: str) -> None:
+    def drop_index(self: Collection, name: str) -> None:
         """Drop an index.
 
         Args:
@@ -171,7 +174,7 @@ class CollectionDefinition(QueryExecutor):
                 f"name must be a string, got {type(name).__name__}. Pass the name that "
                 "create_index returns, or one from `indexes`"
             )
-        self._backend.drop_index(cast("Collection", self), name)
+        self._backend.drop_index(self, name)
 
     def _check_level(self, consistency: Any, write: bool) -> None:
         """Reject a consistency level that this collection cannot provide."""

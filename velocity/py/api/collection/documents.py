@@ -1,9 +1,12 @@
 """Reads and writes of documents by id."""
 
+# A method that passes its handle on declares `self` as the whole Collection.
+# mypy: disable-error-code="misc"
+
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
+from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from velocity._core.document import Document
 from velocity._core.engine import CASResult
@@ -42,7 +45,7 @@ class CollectionDocuments(CollectionDefinition):
     @overload
     def get(self, id: str, default: T, *, consistency: Level = None) -> Document | T: ...
     @intercepted
-    def get(self, id: str, default: Any = None, *, consistency: Level = None) -> Any:
+    def get(self: Collection, id: str, default: Any = None, *, consistency: Level = None) -> Any:
         """Return the document with this id, or `default` if it does not exist.
 
         Args:
@@ -55,11 +58,13 @@ class CollectionDocuments(CollectionDefinition):
             SchemaError: The id is invalid.
         """
         self._check_level(consistency, False)
-        [document] = self._backend.read(cast("Collection", self), [id])
+        [document] = self._backend.read(self, [id])
         return default if document is None else document
 
     @intercepted
-    def get_many(self, ids: Iterable[str], *, consistency: Level = None) -> list[Document | None]:
+    def get_many(
+        self: Collection, ids: Iterable[str], *, consistency: Level = None
+    ) -> list[Document | None]:
         """Return the documents with these ids, in order, with None for each missing one.
 
         Args:
@@ -68,7 +73,7 @@ class CollectionDocuments(CollectionDefinition):
                 weaker one.
         """
         self._check_level(consistency, False)
-        return self._backend.read(cast("Collection", self), bulk.id_list(ids, "get"))
+        return self._backend.read(self, bulk.id_list(ids, "get"))
 
     @intercepted
     def add(
@@ -241,7 +246,7 @@ class CollectionDocuments(CollectionDefinition):
     @accepts_mapping
     @intercepted
     def insert_many(
-        self,
+        self: Collection,
         pairs: Iterable[Any],
         *,
         ttl: TimeToLive | None = None,
@@ -260,12 +265,12 @@ class CollectionDocuments(CollectionDefinition):
             DuplicateKeyError: One of the ids already exists. Nothing was written.
         """
         self._check_level(consistency, True)
-        return bulk.write_all(cast("Collection", self), "insert", pairs, ttl)
+        return bulk.write_all(self, "insert", pairs, ttl)
 
     @accepts_mapping
     @intercepted
     def put_many(
-        self,
+        self: Collection,
         pairs: Iterable[Any],
         *,
         ttl: TimeToLive | None = None,
@@ -281,11 +286,11 @@ class CollectionDocuments(CollectionDefinition):
             timeout: The time limit of this call, in seconds. None means no limit.
         """
         self._check_level(consistency, True)
-        return bulk.write_all(cast("Collection", self), "put", pairs, ttl)
+        return bulk.write_all(self, "put", pairs, ttl)
 
     @intercepted
     def delete_many(
-        self, ids: Iterable[str], *, consistency: Level = None, timeout: Timeout = None
+        self: Collection, ids: Iterable[str], *, consistency: Level = None, timeout: Timeout = None
     ) -> int:
         """Delete several documents atomically, and return how many existed.
 
@@ -296,13 +301,12 @@ class CollectionDocuments(CollectionDefinition):
         """
         self._check_level(consistency, True)
         ids = bulk.id_list(ids, "delete")
-        collection = cast("Collection", self)
-        deletes: list[Op] = [("delete", collection, id, None, None, None) for id in ids]
-        return sum(bulk.apply_to(collection, checked(deletes)))
+        deletes: list[Op] = [("delete", self, id, None, None, None) for id in ids]
+        return sum(bulk.apply_to(self, checked(deletes)))
 
     @intercepted
     def compare_and_swap(
-        self,
+        self: Collection,
         id: str | CASRequest,
         expected: Fields | None = None,
         value: Fields | None = None,
@@ -344,8 +348,7 @@ class CollectionDocuments(CollectionDefinition):
         request = CASRequest(id, expected, value, expected_version, replace, ttl, expected_revision)
         from velocity.py.api.writes.swap import checked_swap, swap_result
 
-        collection = cast("Collection", self)
-        swap = checked_swap(collection, request)
+        swap = checked_swap(self, request)
         with self._attempts("compare_and_swap") as attempts:
             while attempts.begin():
                 document = self.get(id)
@@ -353,7 +356,7 @@ class CollectionDocuments(CollectionDefinition):
                     return swap_result(False, document)
                 kind, fields = swap.write(document)
                 stamp = 0 if document is None else document._stamp
-                written = self._write_if((kind, collection, id, fields, ttl, stamp))
+                written = self._write_if((kind, self, id, fields, ttl, stamp))
                 if written is not None:
                     return swap_result(True, written)
 
@@ -363,10 +366,15 @@ class CollectionDocuments(CollectionDefinition):
         return document_not_found(self.name, id)
 
     def _write_one(
-        self, kind: OpKind, id: str, fields: Any, ttl: TimeToLive | None, consistency: Level
+        self: Collection,
+        kind: OpKind,
+        id: str,
+        fields: Any,
+        ttl: TimeToLive | None,
+        consistency: Level,
     ) -> int:
         self._check_level(consistency, True)
-        return self._backend.apply([(kind, cast("Collection", self), id, fields, ttl, None)])[0]
+        return self._backend.apply([(kind, self, id, fields, ttl, None)])[0]
 
     def _write_if(self, op: Op) -> Document | None:
         """Apply a conditional write of a complete document. Return it, or None after a conflict."""
@@ -398,7 +406,7 @@ class CollectionDocuments(CollectionDefinition):
         return self.get(id)
 
     def _rewrite(
-        self,
+        self: Collection,
         document: Document,
         fields: Mapping[str, Any],
         ttl: TimeToLive | None = None,
@@ -407,9 +415,7 @@ class CollectionDocuments(CollectionDefinition):
         """Replace or merge a document's fields unless it has changed since it was read."""
         if merge:
             fields = {**document.to_dict(), **fields}
-        return self._write_if(
-            ("rewrite", cast("Collection", self), document.id, fields, ttl, document._stamp)
-        )
+        return self._write_if(("rewrite", self, document.id, fields, ttl, document._stamp))
 
     def _edit_program(
         self,
@@ -422,10 +428,9 @@ class CollectionDocuments(CollectionDefinition):
         return None
 
     def _apply_operators(
-        self, id: str, operators: Any, ttl: TimeToLive | None, array_filters: Any
+        self: Collection, id: str, operators: Any, ttl: TimeToLive | None, array_filters: Any
     ) -> int:
-        collection = cast("Collection", self)
-        update = filtered_writes.CompiledUpdate(collection, operators, None, array_filters)
-        return filtered_writes.update_document(collection, id, update, ttl)
+        update = filtered_writes.CompiledUpdate(self, operators, None, array_filters)
+        return filtered_writes.update_document(self, id, update, ttl)
 
     _upsert = upsert_by_id

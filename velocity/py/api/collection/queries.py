@@ -1,10 +1,13 @@
 """Scans, queries, pipelines, cursors, full-text search and change streams."""
 
+# A method that passes its handle on declares `self` as the whole Collection.
+# mypy: disable-error-code="misc"
+
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
 from velocity._core.engine import QueryResult
@@ -195,7 +198,7 @@ class CollectionQueries(CollectionDefinition):
 
     @intercepted
     def aggregate(
-        self, pipeline: Objects, *, consistency: Level = None, timeout: Timeout = None
+        self: Collection, pipeline: Objects, *, consistency: Level = None, timeout: Timeout = None
     ) -> list[dict[str, Any]]:
         """Run a MongoDB-style aggregation pipeline and return its results.
 
@@ -212,7 +215,7 @@ class CollectionQueries(CollectionDefinition):
             QueryError: The pipeline is invalid. The message identifies the invalid part.
         """
         self._check_level(consistency, False)
-        run = partial(aggregation.aggregate, cast("Collection", self))
+        run = partial(aggregation.aggregate, self)
         return self._timed("aggregate", run, pipeline)
 
     @intercepted
@@ -283,7 +286,7 @@ class CollectionQueries(CollectionDefinition):
 
     @intercepted
     def explain(
-        self,
+        self: Collection,
         filter: Filter = None,
         sort: SortOrder = None,
         limit: int | None = None,
@@ -333,7 +336,7 @@ class CollectionQueries(CollectionDefinition):
         if pipeline is not None:
             if filter is not None or sort is not None or limit is not None or offset:
                 raise QueryError("pipeline cannot be combined with filter, sort, limit or offset")
-            return aggregation.explain(cast("Collection", self), pipeline)
+            return aggregation.explain(self, pipeline)
         filter = self._plain_filter(filter)
         most, skipped = checked_count("limit", limit), checked_count("offset", offset) or 0
         if most is not None or skipped:  # a complete result is scanned, and sorted afterwards
@@ -363,7 +366,9 @@ class CollectionQueries(CollectionDefinition):
         return self._timed("search", lambda text: self._search(text, fields, limit), text)
 
     @intercepted
-    def watch(self, filter: Filter = None, since: str | int | ChangeEvent | None = None) -> Watch:
+    def watch(
+        self: Collection, filter: Filter = None, since: str | int | ChangeEvent | None = None
+    ) -> Watch:
         """Open a change stream, which yields each change to the collection once, in order.
 
         Args:
@@ -382,11 +387,13 @@ class CollectionQueries(CollectionDefinition):
             from velocity.py.records.resume_token import since_of
 
             since = since_of(since)
-        return self._backend.watch(cast("Collection", self), self._plain(filter), since)
+        return self._backend.watch(self, self._plain(filter), since)
 
     # --- steps and hooks; the core's methods call them when they leave their fast paths ---
 
-    def _find(self, filter: Any, sort: Any, limit: Any, offset: Any, fields: Any) -> QueryResult:
+    def _find(
+        self: Collection, filter: Any, sort: Any, limit: Any, offset: Any, fields: Any
+    ) -> QueryResult:
         filter = self._plain_filter(filter)
         most, skipped = checked_count("limit", limit), checked_count("offset", offset) or 0
         project = self._projector(fields, filter)
@@ -398,7 +405,7 @@ class CollectionQueries(CollectionDefinition):
         total = None if has_more or (skipped and not documents) else skipped + len(documents)
         if project is not None:
             documents = [project(each) for each in checked(documents)]
-        return QueryResult(documents, has_more, total, cast("Collection", self), filter)
+        return QueryResult(documents, has_more, total, self, filter)
 
     def _scan_arguments(
         self,
@@ -415,11 +422,13 @@ class CollectionQueries(CollectionDefinition):
         self._check_level(consistency, False)
         return *id_range(prefix, start, end), bool(reverse), most
 
-    def _scan_at(self, consistency: Level, *arguments: Any) -> Iterator[Document]:
+    def _scan_at(self: Collection, consistency: Level, *arguments: Any) -> Iterator[Document]:
         """Return a scan at this level. `arguments` is the result of `_scan_arguments`."""
-        return self._backend.scan(cast("Collection", self), *arguments)
+        return self._backend.scan(self, *arguments)
 
-    def _batches(self, query: Mapping[str, Any], size: Any, consistency: Level) -> Batches:
+    def _batches(
+        self: Collection, query: Mapping[str, Any], size: Any, consistency: Level
+    ) -> Batches:
         """Return the source of a cursor. `query` is as for LocalBatches."""
         self._check_level(consistency, False)
-        return cursor.LocalBatches(cast("Collection", self), query, size)
+        return cursor.LocalBatches(self, query, size)

@@ -1,11 +1,14 @@
 """A collection as columns, tables and files."""
 
+# A method that passes its handle on declares `self` as the whole Collection.
+# mypy: disable-error-code="misc"
+
 from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterable
 from contextlib import closing
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import ColumnsBase, Scan, set_frame_builder
 from velocity._core.limits import checked
@@ -211,11 +214,11 @@ class CollectionTables(CollectionQueries):
 
         return self._repeatable(matches), None
 
-    def _put_rows(self, load: Callable[[ColumnsBase], int]) -> int:
+    def _put_rows(self: Collection, load: Callable[[ColumnsBase], int]) -> int:
         """Store the rows that `load` puts into an engine's collection."""
         from velocity.py.api.dataframes import columns
 
         staged = columns.in_memory(self.name, (), self._native_types)
         count = load(staged)
-        bulk.put_in_chunks(cast("Collection", self), Scan(staged, b"", None))
+        bulk.put_in_chunks(self, Scan(staged, b"", None))
         return count
