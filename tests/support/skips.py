@@ -21,7 +21,8 @@ EXPECTED = (
     r"does not support renames",
     r"requires MongoDB 8\.",
     r"its own data directory",
-    # It does not apply to this interpreter.
+    # It does not apply to this interpreter, or to the oldest version of a package.
+    r"^this version of Polars has no ",
     r"requires Python 3\.",
     r"the layout is not used",
     r"^without its hooks, ",
