@@ -93,6 +93,7 @@ def test_an_idle_stream_needs_no_history(tmp_path, mode):
         stream = stack.enter_context(watching["users"].watch())
         for id in ("ada", "bob"):
             positions = overwrite(db, 17, KIB * KIB)
+            watching.refresh()  # the owner retains no log for a read-only process that lags
             db.compact()
             assert not can_resume(db, positions[0])
             users.put(id, {})
