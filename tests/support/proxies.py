@@ -44,7 +44,7 @@ class Proxy:
         return self._target.__reduce_ex__(protocol)
 
     def __getattr__(self, name):
-        if name.startswith("_"):
+        if name.startswith("_") and name != "_jobs":  # tests edit a queue's documents through it
             return getattr(self._target, name)
         if callable(getattr(self.__class__, name, None)):
             return partial(_forward(name), self)

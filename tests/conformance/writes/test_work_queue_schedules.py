@@ -186,7 +186,9 @@ def test_racing_workers_never_overlap(queue):
 
 
 @pytest.mark.parametrize("timing", [{"every": HOUR}, {"cron": "7 7 29 2 *"}])
-@pytest.mark.parametrize("finder", ["schedule", "restart", "timer"])
+@pytest.mark.parametrize(
+    "finder", ["schedule", "restart", pytest.param("timer", marks=pytest.mark.needs("space"))]
+)
 def test_a_schedule_from_a_clock_that_was_ahead_is_brought_forward(
     durable, monkeypatch, timing, finder
 ):
