@@ -1,7 +1,7 @@
 """Updates and deletions of the documents that match a filter."""
 
 # A method that passes its handle on declares `self` as the whole Collection.
-# mypy: disable-error-code="misc"
+# mypy: disable-error-code=misc
 
 from __future__ import annotations
 

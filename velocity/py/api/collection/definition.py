@@ -1,7 +1,7 @@
 """The definition of a collection: its name, consistency level, schema and indexes."""
 
 # A method that passes its handle on declares `self` as the whole Collection.
-# mypy: disable-error-code="misc"
+# mypy: disable-error-code=misc
 
 from __future__ import annotations
 

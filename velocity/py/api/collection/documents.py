@@ -1,7 +1,7 @@
 """Reads and writes of documents by id."""
 
 # A method that passes its handle on declares `self` as the whole Collection.
-# mypy: disable-error-code="misc"
+# mypy: disable-error-code=misc
 
 from __future__ import annotations
 

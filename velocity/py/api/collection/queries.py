@@ -1,7 +1,7 @@
 """Scans, queries, pipelines, cursors, full-text search and change streams."""
 
 # A method that passes its handle on declares `self` as the whole Collection.
-# mypy: disable-error-code="misc"
+# mypy: disable-error-code=misc
 
 from __future__ import annotations
 
