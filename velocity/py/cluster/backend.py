@@ -48,6 +48,7 @@ _CORRUPT_NODE = f"If the other nodes are intact, no restore or repair is needed.
 class NodeBackend(ConsistencyRouter):
     """The backend of VelocityDB(Config(cluster=...))."""
 
+    node: ManagedNode
     server: Server | None = None
     has_queue_rules = True
 
@@ -71,7 +72,7 @@ class NodeBackend(ConsistencyRouter):
         except BaseException:
             super().close()
             raise
-        self._attach(self.node)
+        self._attach()
         self.admin = NodeAdmin(self.engine, config, self.node, self._names, directory)
         proposer = self.replicated.writer.proposer
         self.eventual.backend.shadow = self._replicated._handle

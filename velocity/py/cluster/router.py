@@ -73,12 +73,14 @@ class LocalCollection(EmbeddedCollection):
 class ConsistencyRouter(EmbeddedBackend):
     """A Backend with collections of all four levels. NodeBackend starts and stops its node."""
 
+    node: Node
+
     def __init__(self, config: Config) -> None:
         super().__init__(config, LocalCollection)
 
-    def _attach(self, node: Node) -> None:
-        """Add the parts that a node replicates."""
-        self._node = node
+    def _attach(self) -> None:
+        """Add the parts that the node replicates, once it has started."""
+        node = self.node
         self._names = LocalNames(node, self.engine, super().rename_collection)
         self.eventual = node.state.eventual
         self.replicated = ReplicatedBackend(node, self._config)
@@ -96,19 +98,19 @@ class ConsistencyRouter(EmbeddedBackend):
         if name in self.eventual.numbers:
             return self.eventual
         try:
-            level = self._node.replica.inspecting(itemgetter(name)).level
+            level = self.node.replica.inspecting(itemgetter(name)).level
         except NotFoundError:
             return None
         if level != Consistency.EVENTUAL.level:
             return self._replicated  # quorum or strong
-        self._node.read_barrier(self._config.timeout)  # the log entry is being applied
+        self.node.read_barrier(self._config.timeout)  # the log entry is being applied
         return self.eventual if name in self.eventual.numbers else None
 
     def _current_part_of(self, name: object) -> VelocityDB | None:
         """Like `part_of`, but also finds a collection that another node has just created."""
         part = self.part_of(name)
         if part is None and isinstance(name, str) and not self._names.exists(name):
-            self._node.read_barrier(self._config.timeout)
+            self.node.read_barrier(self._config.timeout)
             return self.part_of(name)
         return part
 
@@ -219,7 +221,7 @@ class ConsistencyRouter(EmbeddedBackend):
 
     def _default_level(self) -> Consistency:
         own = self._config.default_consistency
-        return Consistency(in_effect(self._node.members, "default_consistency", own))
+        return Consistency(in_effect(self.node.members, "default_consistency", own))
 
     @property
     def capabilities(self) -> Capabilities:  # type: ignore[override]
@@ -234,9 +236,9 @@ class ConsistencyRouter(EmbeddedBackend):
         )
 
     def list_collections(self) -> list[str]:
-        self._node.read_barrier(self._config.timeout)
+        self.node.read_barrier(self._config.timeout)
         self._names.rename_displaced()
-        replicated = set(self._node.replica.inspecting(VelocityDB.list_collections))
+        replicated = set(self.node.replica.inspecting(VelocityDB.list_collections))
         replicated.discard(REPLICA_META)
         return sorted({*super().list_collections(), *replicated})
 
