@@ -63,6 +63,8 @@ def test_a_result_may_take_most_of_the_memory_also_after_refusals(run):
         for _ in range(5):
             assert is_refused(pages.find) and is_refused(lambda: list(pages.values()))
         assert len(pages.find(limit=9_000)) == 9_000
+        found = pages.find({"_id": {"$gte": "0"}}, limit=9_000)
+        assert len(found) == 9_000 and all(page["text"] == "x" * 10_000 for page in found)
     """)
 
 

@@ -241,6 +241,9 @@ VEL_INLINE void buffer_free(vel_buffer *b) {
     if (b->data != b->borrowed) buffer_free_array(b->data, b->capacity);
     *b = (vel_buffer){0};
 }
+/* Return a range of a buffer to the system, unless the pool could reuse its pages. The range's
+ * contents are undefined afterwards. */
+void buffer_discard(vel_buffer *b, size_t from, size_t to);
 /* Enable the pooling of large arrays. */
 void buffers_enable_pool(void);
 /* Free the pooled arrays that have not been used since the last call. */

@@ -107,6 +107,10 @@ void buffer_free_array(uint8_t *data, size_t capacity) {
     while (count) array_release(out[--count]);
 }
 
+void buffer_discard(vel_buffer *b, size_t from, size_t to) {
+    if (b->capacity > POOL_BYTES_MAX) release_pages(b->data + from, to - from);
+}
+
 void buffers_trim(void) {
     array out[POOL_COUNT];
     size_t count = 0;

@@ -75,6 +75,7 @@ DEF ARENA_STACK_BYTES = 16384         # stack buffer for the records of one bloc
 # Documents per shared block of records; any one keeps the block alive.
 DEF READ_TOGETHER = 32
 DEF SHARED_MAX = 32768         # bytes of a shared block; above this each document gets a copy
+DEF DISCARD_STEP = 4 << 20     # bytes of records that are copied before their pages are released
 DEF READ_AT_ONCE = 1024        # documents read between GIL yields; fits the CPU caches
 DEF READ_BLOCKS = READ_AT_ONCE // READ_TOGETHER
 DEF READ_ATTACHED_MAX = 256    # up to this many reads keep the GIL: releasing it costs as much

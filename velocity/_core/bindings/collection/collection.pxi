@@ -573,13 +573,18 @@ cdef class CollectionBase:
 
     @cython.final
     cdef inline int _add_copies(self, vel_buffer *records, list documents) except -1:
-        """Like document_new_many, for any number of records."""
-        cdef size_t at = 0
+        """Like document_new_many, for any number of records. It empties the buffer as it proceeds,
+        so that a large result is not in memory twice.
+        """
+        cdef size_t at = 0, discarded = 0
         hold = self._hold()
         while at < records.size:
             check_fit(records.size, 0)
             documents.append(document_new(hold, self.c.names, records.data + at))
             at += vel_align8(record_size(records.data + at))
+            if at - discarded >= DISCARD_STEP:
+                buffer_discard(records, discarded, at)
+                discarded = at
             offer_gil_at(len(documents))
         records.size = 0
         return 0
