@@ -13,6 +13,8 @@ from support.snapshot_model import held_by_snapshots
 from support.waiting import eventually
 from velocity import HistoryLostError
 
+pytestmark = pytest.mark.needs("snapshots")
+
 COUNT = 3000
 
 
@@ -92,6 +94,7 @@ def test_stats_and_health_show_what_is_held(persistent, small_segments):
     assert segment_bytes(persistent.path) <= size - held["snapshot_disk"]
 
 
+@pytest.mark.needs("directory")
 @pytest.mark.parametrize("read_only", [False, True])
 def test_an_old_snapshot_keeps_one_generation_of_files(persistent, read_only):
     db = persistent.open()
