@@ -245,11 +245,16 @@ async def hang(ended):
 @pytest.mark.parametrize("stored", [{}, {"backoff": HOUR}])
 def test_a_handler_that_returns_after_its_time_limit_has_failed(run, stored):
     async def test(scene):
+        async def complete_late(job):
+            await until(lambda: job.lost)
+            outcomes.append(await awaited(job.done()))
+
         async def handler(job):
             scene.stop.set()
-            with suppress(asyncio.CancelledError):
-                await until(lambda: job.lost)
-            outcomes.append(await awaited(job.done()))
+            late = asyncio.create_task(complete_late(job))
+            with suppress(asyncio.CancelledError):  # it may arrive before or during `done`
+                await asyncio.wait([late], timeout=DEADLINE)
+            await asyncio.wait([late], timeout=DEADLINE)
 
         outcomes = []
         scene.queue.configure(time_limit=2, **stored)
