@@ -7,7 +7,7 @@ from support.stalled_backup import stalled_backup
 from support.threads import running
 from support.waiting import eventually
 
-pytestmark = pytest.mark.needs("single_node")  # `stalled_backup` reads one engine
+pytestmark = pytest.mark.needs("internals")
 
 COUNT = 10_000
 

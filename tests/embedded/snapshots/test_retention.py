@@ -39,6 +39,7 @@ def segment_bytes(path):
     return sum(file.stat().st_size for file in path.glob("*.seg"))
 
 
+@pytest.mark.needs("single_node")  # a replica also retains its markers
 def test_space_follows_the_changed_documents_and_is_shared(db):
     jobs = filled(db, size=10)
     old = [db.snapshot() for _ in range(20)]
@@ -69,12 +70,13 @@ def test_the_last_reference_closes_a_snapshot_without_the_cycle_collector(db):
         jobs.aggregate([{"$match": {"turn": 0}}, {"$sortByCount": "$turn"}])
         assert held_by_snapshots(db)["snapshots"] == 1
         del jobs
-        assert held_by_snapshots(db)["snapshots"] == 0
+        eventually(lambda: held_by_snapshots(db)["snapshots"] == 0)  # a client only disconnects
         assert kept[0]["n"] == 1
     finally:
         gc.enable()
 
 
+@pytest.mark.needs("single_node")
 def test_stats_and_health_show_what_is_held(persistent, small_segments):
     db = persistent.open()
     jobs = filled(db)
@@ -112,6 +114,7 @@ def test_an_old_snapshot_keeps_one_generation_of_files(persistent, read_only):
         assert snapshot["jobs"].count({"turn": 0}) == COUNT
 
 
+@pytest.mark.needs("directory")
 def test_retained_files_restore_nothing_after_a_crash(persistent, small_segments, tmp_path):
     db = persistent.open()
     jobs = filled(db)
@@ -197,6 +200,7 @@ def test_versions_are_bounded_when_the_cache_is(persistent):
     assert sorted(found + [each["n"] for each in cursor]) == list(range(shape["count"]))
 
 
+@pytest.mark.needs("single_node")
 def test_a_rolled_back_sync_revokes_snapshots(persistent):
     db = persistent.open(sync_writes=True)
     jobs = filled(db, count=100)
