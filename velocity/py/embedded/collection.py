@@ -24,6 +24,7 @@ from velocity._core.limits import checked, held_list, remaining, unlimited
 from velocity._core.usage import check_added, forwarder
 from velocity.py.api.checks.usage import check_operands
 from velocity.py.api.collection import Collection, Filter, Level
+from velocity.py.api.collection.queries import project_in_place
 from velocity.py.api.interface import SearchFields
 from velocity.py.embedded.queries import EmbeddedQueries
 from velocity.py.language.arguments import checked_count, sort_of
@@ -156,8 +157,9 @@ class EmbeddedCollection(MatchWriter, EmbeddedQueries, Collection):  # type: ign
 
     def _parts(self, documents: list[Document], fields: Any, filter: Any) -> list[Document]:
         """Apply a projection that the core cannot."""
-        project = super()._projector(fields, self._plain_filter(filter))
-        return documents if project is None else [project(each) for each in checked(documents)]
+        if (project := super()._projector(fields, self._plain_filter(filter))) is not None:
+            project_in_place(documents, project)
+        return documents
 
     def _timed(self, name: str, run: Callable[[Any], T], query: Any) -> T:
         result: T = monitored_query(self, name, run, query)

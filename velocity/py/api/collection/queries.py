@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -404,7 +404,7 @@ class CollectionQueries(CollectionDefinition):
             del documents[most:]
         total = None if has_more or (skipped and not documents) else skipped + len(documents)
         if project is not None:
-            documents = [project(each) for each in checked(documents)]
+            project_in_place(documents, project)
         return QueryResult(documents, has_more, total, self, filter)
 
     def _scan_arguments(
@@ -432,3 +432,9 @@ class CollectionQueries(CollectionDefinition):
         """Return the source of a cursor. `query` is as for LocalBatches."""
         self._check_level(consistency, False)
         return cursor.LocalBatches(self, query, size)
+
+
+def project_in_place(documents: list[Document], project: Callable[[Document], Document]) -> None:
+    """Replace each document by its projection. Freeing them all at once would hold the GIL."""
+    for at, document in enumerate(checked(documents)):
+        documents[at] = project(document)
