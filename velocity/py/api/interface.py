@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from velocity._core.document import Document
 from velocity._core.foreign import plain
+from velocity._core.limits import LongList
 from velocity._core.usage import PymongoRemedies
 from velocity.py.api.backend import Backend, BackendSnapshot, Op, unsupported
 from velocity.py.api.methods import Call, Method
@@ -166,7 +167,8 @@ class QueryExecutor(Handle):
     ) -> Generator[Document, None, None]:
         """Yield the result of a query for the method `call`, which needs no list of it. With
         `names`, the documents may lack all other fields."""
-        yield from self._backend.find(cast("Collection", self), filter, order or None, skip, limit)
+        collection = cast("Collection", self)
+        yield from LongList(self._backend.find(collection, filter, order or None, skip, limit))
 
     def _find_short(
         self, filter: Mapping[str, Any], sort: Any, skip: int, limit: int | None
