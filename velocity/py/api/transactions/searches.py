@@ -96,7 +96,7 @@ class Searches:
     ) -> None:
         """Record a result. `own` are the first written documents that match, on the page or not.
         `has_more` is None if the caller does not get it."""
-        entries: list[Any] = list(map(_state, result))
+        entries: list[Any] = [_state(each) for each in result]  # `map` would hold the GIL
         first_keys: list[bytes] = []
         if own:
             keys = {each.id: page.key(each) for each in own}
