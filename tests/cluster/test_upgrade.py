@@ -15,6 +15,7 @@ from support.waiting import DEADLINE, eventually
 from velocity import ClusterConfig, Config, VelocityDB
 from velocity.py.api.methods import METHODS
 from velocity.py.cluster.raft.members import CONFIGURATION, unpack_members
+from velocity.py.cluster.writes.proposer import UPGRADE_WAIT
 from velocity.py.wire.values import encoded
 
 NEWER = 1, 5
@@ -72,6 +73,19 @@ def test_documents_are_loaded_only_once_all_nodes_support_it(tmp_path):
         jobs.put("a", {})
         with pytest.raises(velocity.ConfigError, match="Finish the upgrade of the cluster"):
             db._backend.load(jobs, [jobs["a"]])
+
+
+@pytest.mark.slow
+def test_a_new_cluster_does_not_seem_outdated_during_a_long_first_election(tmp_path):
+    nodes = Cluster(tmp_path, timeout=DEADLINE)
+
+    def start(name):
+        config = nodes.config(name)
+        cluster = replace(config.cluster, election_timeout=2 * UPGRADE_WAIT)
+        return VelocityDB(replace(config, cluster=cluster))
+
+    with start("n1") as db, start("n2"), start("n3"):
+        assert db.create_collection("orders", native_types=True).native_types
 
 
 @pytest.mark.slow

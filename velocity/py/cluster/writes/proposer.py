@@ -140,7 +140,9 @@ class Proposer:
         return versions
 
     def await_upgrade(self, capability: Capability) -> bool:
-        """Return whether the cluster has this capability soon."""
+        """Return whether the cluster has this capability soon. Raises UnavailableError."""
+        if self.reaches(capability):  # it waits for a leader, without which no upgrade begins
+            return True
         deadline = steady_clock() + min(self.timeout, UPGRADE_WAIT)
         while not self.supports(capability) and steady_clock() < deadline:
             time.sleep(UPGRADE_POLL)
