@@ -61,7 +61,7 @@ def test_a_cursor_retains_only_its_collection(db):
     assert not any(held_by_snapshots(db).values())
 
 
-def test_the_last_reference_closes_a_snapshot_without_the_cycle_collector(db):
+def test_the_last_reference_closes_a_snapshot_without_the_cycle_collector(db, backend):
     filled(db, size=10)
     gc.disable()
     try:
@@ -70,7 +70,9 @@ def test_the_last_reference_closes_a_snapshot_without_the_cycle_collector(db):
         jobs.aggregate([{"$match": {"turn": 0}}, {"$sortByCount": "$turn"}])
         assert held_by_snapshots(db)["snapshots"] == 1
         del jobs
-        eventually(lambda: held_by_snapshots(db)["snapshots"] == 0)  # a client only disconnects
+        if "same_process" in backend.lacks:  # a client only disconnects
+            eventually(lambda: held_by_snapshots(db)["snapshots"] == 0)
+        assert held_by_snapshots(db)["snapshots"] == 0
         assert kept[0]["n"] == 1
     finally:
         gc.enable()
