@@ -323,7 +323,10 @@ static void fault_in_all(vel_engine *e) {
     for (uint32_t i = 0, count; (count = tree_count(e, i)); i++) {
         for (uint32_t n = 0; n < count; n++) {
             at.low_size = 0;
-            while (fault_in_some(e, i, n, &at)) checkpoint_if_due(e);
+            while (fault_in_some(e, i, n, &at)) {
+                background_yield();
+                checkpoint_if_due(e);
+            }
         }
     }
 }
