@@ -25,6 +25,8 @@ cdef extern from "value/value_inline.h" nogil:
 
 # --- batches ----------------------------------------------------------------------------------
 
+DEF IDS_FREED_AT_ONCE = 4096
+
 # Operations that expect a timestamp, but are skipped if the document no longer exists.
 cdef dict IF_PRESENT = {
     f"{kind}_if_present": kind for kind in ("update", "edit", "rewrite", "replace", "delete")
@@ -50,6 +52,9 @@ cdef class _Batch:
     def __dealloc__(self):
         buffer_free(&self.writes)
         buffer_free(&self.bodies)
+        while self.ids is not None and len(self.ids) > IDS_FREED_AT_ONCE:
+            del self.ids[len(self.ids) - IDS_FREED_AT_ONCE:]
+            offer_gil()
 
     cdef inline int expect(self, size_t count) except -1:
         """Reserve capacity for `count` operations."""
