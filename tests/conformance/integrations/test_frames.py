@@ -46,6 +46,29 @@ def test_a_missing_value_does_not_round_long_integers(db):
     assert frame["long"].tolist() == [-(2**62) - 1, pd.NA] and frame["short"].dtype == "float64"
 
 
+@pytest.mark.slow
+def test_nested_values_have_the_same_types_in_all_rows_of_a_long_frame(db):
+    def document(n):
+        def unless(row, value):
+            return None if n == row else value
+
+        return {
+            "whole": [n] * (n % 3),
+            "ints": [n, unless(5, n)],
+            "flags": [[unless(17_000, True)], []],
+            "object": unless(0, {"n": n, "inner": {"m": unless(33_000, n)}}),
+            "lines": [{"n": unless(20_000, n), "tags": [n]}] * (1 + n % 2),
+        }
+
+    items = db.create_collection("items")
+    items.put_many({f"{n:05}": document(n) for n in range(33_001)})
+    frame = items.to_pandas().set_index("_id").sort_index()
+    expected = items.to_arrow().to_pandas().set_index("_id").sort_index()
+    assert frame.dtypes.equals(expected.dtypes)
+    for name in expected:
+        assert list(map(repr, frame[name])) == list(map(repr, expected[name])), name
+
+
 def test_a_result_keeps_its_order_and_projection(db):
     items = db.create_collection("items")
     items.put_many({str(n): {"n": n, "other": 0} for n in range(300)})

@@ -8,13 +8,14 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.engine import ColumnData
 from velocity._core.errors import MemoryLimitError, QueryError
-from velocity._core.limits import checked, expect
+from velocity._core.limits import check, checked, expect
 from velocity.py.api.dataframes import columns
 from velocity.py.api.dataframes.columns import INT, NULL, ColumnSource, import_extra
 from velocity.py.language.id_field import ID
 
 _EXPANSION_MAX = 64  # from Arrow to pandas: a number in an object becomes a dict
 _SLICE_BYTES = 1 << 19
+_STEP_ROWS = 1 << 14
 
 
 def to_pandas(
@@ -46,9 +47,12 @@ def _frame(selected: list[ColumnData]) -> Any:
             dtype = "Int64" if data.met == INT | NULL else object
             exact[data.name] = pandas.Series(data.objects(), dtype=dtype)
         arrays[data.name] = pyarrow.nulls(data.count) if array is None else array
-    table = pyarrow.table(arrays)
-    _expect_frame(table)
-    frame = _converted(table)
+    _expect_frame(pyarrow.table(arrays))
+    for name, array in arrays.items():
+        if array.type.num_fields and len(array) > _STEP_ROWS:
+            exact[name] = _nested_series(pandas, pyarrow, array)
+            arrays[name] = pyarrow.nulls(len(array))
+    frame = _converted(pyarrow.table(arrays))
     for name, series in exact.items():
         frame[name] = series
     return frame
@@ -56,6 +60,34 @@ def _frame(selected: list[ColumnData]) -> Any:
 
 def _converted(table: Any) -> Any:
     return table.to_pandas(date_as_object=False)
+
+
+def _nested_series(pandas: Any, pyarrow: Any, array: Any) -> Any:
+    """Convert lists or objects in steps, because pyarrow holds the GIL while it creates them.
+
+    One null turns all integers of its field into floats. So that the steps agree on such types,
+    each is converted together with a row for every field that has a null.
+    """
+    with_nulls = [array.slice(row, 1) for row in _rows_with_nulls(pyarrow.types, array)]
+    steps = []
+    for start in range(0, len(array), _STEP_ROWS):
+        check()
+        rows = pyarrow.concat_arrays([*with_nulls, array.slice(start, _STEP_ROWS)])
+        steps.append(_converted(rows).iloc[len(with_nulls) :])
+    return pandas.concat(steps, ignore_index=True)
+
+
+def _rows_with_nulls(types: Any, array: Any) -> set[int]:
+    """Return the first row with a null for each innermost field of an array."""
+    kind = array.type
+    if types.is_struct(kind):
+        fields = map(array.field, range(kind.num_fields))
+        return {row for field in fields for row in _rows_with_nulls(types, field)}
+    if kind.num_fields:
+        starts = array.offsets.to_numpy()
+        positions = _rows_with_nulls(types, array.values)
+        return {int(starts.searchsorted(each, "right")) - 1 for each in positions}
+    return {array.is_null().index(True).as_py()} if array.null_count else set()
 
 
 def _expect_frame(table: Any) -> None:
