@@ -469,6 +469,7 @@ static void collection_clear(vel_engine *e, vel_collection *c) {
             free_block(e, c, table_slot_ref(slots[i]));
         }
         commit_lock_release(&e->commit_lock);
+        if (commit_lock_is_wanted(&e->commit_lock)) background_yield();
     }
     if (slots) {
         commit_lock_take(&e->commit_lock);

@@ -203,6 +203,7 @@ static vel_status insert_sorted(builder *b, vel_error *error) {
         status = insert_slice(b, items + from,
                               count - from < BUILD_SLICE ? count - from : BUILD_SLICE, error);
         commit_lock_release(&b->e->commit_lock);
+        if (commit_lock_is_wanted(&b->e->commit_lock)) background_yield();
     }
     return status;
 }
