@@ -113,6 +113,8 @@ def _lossless_array(numpy: Any, pyarrow: Any, data: ColumnData) -> Any:
         array = columns.arrow_array(numpy, pyarrow, data)
     except QueryError:
         return None
+    if isinstance(array, pyarrow.ChunkedArray):  # pyarrow splits nested values beyond 2 GiB
+        return None
     return None if _would_change(pyarrow.types, array) else array
 
 
