@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import gc
 import random
+import subprocess
+import sys
 import weakref
 from operator import itemgetter
 
 import pytest
 
+from support.waiting import DEADLINE
 from velocity._core.limits import FullCollectionDelay, LongList, held_list, release
 from velocity.py.language.expressions.sort import sorted_first
 from velocity.py.values import sorting
@@ -66,3 +69,17 @@ def test_a_large_result_postpones_only_automatic_full_collections():
         gc.collect()
         assert reference() is None
     assert gc.get_threshold() == before
+
+
+@pytest.mark.slow
+def test_a_long_loop_without_limits_postpones_full_collections():
+    """A new process has run no other long loop."""
+    program = """
+import gc
+from velocity._core.limits import FullCollectionDelay, checked
+before = gc.get_threshold()[2]
+with FullCollectionDelay():
+    result = [[n, str(n)] for n in checked(range(1_000_000))]
+    assert gc.get_threshold()[2] > before or not before
+"""
+    subprocess.run([sys.executable, "-c", program], check=True, timeout=DEADLINE)

@@ -139,7 +139,10 @@ def unlimited(*, must_complete: bool = False) -> Limits:
     """
 
 def checked(items: Iterable[_T]) -> Iterable[_T]:
-    """Check the limits and a `Growth` at each item. Without limits, return `items` itself."""
+    """Check the limits and a `Growth` at each item, and let other threads run.
+
+    Without limits or a `FullCollectionDelay`, return `items` itself.
+    """
 
 def held(items: Iterable[_T]) -> Iterable[_T]:
     """Like `checked`, for items that the caller keeps: they also count against the budget."""

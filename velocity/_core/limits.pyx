@@ -386,7 +386,7 @@ cdef class _Checked:
 
 
 cdef object checking(object items, bint metered):
-    if not is_bounded():
+    if not (is_bounded() or are_long_loops_watched()):
         return items
     cdef _Checked found = _Checked.__new__(_Checked)
     found.items, found.meter = iter(items), Meter() if metered else None

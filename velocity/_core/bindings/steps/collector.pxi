@@ -9,6 +9,17 @@ DEF REVIEW_SECONDS = 0.05  # between two counts of the blocks
 DEF QUIET_SECONDS = 10     # after the last long loop
 DEF POSTPONED_SECONDS_MAX = 300
 
+cdef extern from "base/base.h" nogil:
+    int64_t count_get "atomic_get_relaxed"(int64_t *at)
+    void count_add "atomic_add_relaxed"(int64_t *at, int64_t value)
+
+cdef int64_t delays = 0  # atomic: those in use
+
+
+cdef inline bint are_long_loops_watched() noexcept:
+    """Whether every long loop must offer the GIL, which is how a delay notices it."""
+    return count_get(&delays) != 0
+
 
 @cython.final
 cdef class FullCollectionDelay:
@@ -28,12 +39,14 @@ cdef class FullCollectionDelay:
             self.users += 1
             if self.users == 1:
                 self.callbacks.append(self)
+                count_add(&delays, 1)
 
     def __exit__(self, kind, error, trace):
         callbacks = self.callbacks
         with cython.critical_section(self):
             self.users -= 1
             if not self.users:
+                count_add(&delays, -1)
                 callbacks.remove(self)
                 self.resume()
 
