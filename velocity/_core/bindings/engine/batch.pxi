@@ -26,11 +26,20 @@ cdef extern from "value/value_inline.h" nogil:
 # --- batches ----------------------------------------------------------------------------------
 
 DEF IDS_FREED_AT_ONCE = 4096
+DEF FREED_ATTACHED_MAX = 16 << 20  # bytes, which the kernel unmaps in a few milliseconds
 
 # Operations that expect a timestamp, but are skipped if the document no longer exists.
 cdef dict IF_PRESENT = {
     f"{kind}_if_present": kind for kind in ("update", "edit", "rewrite", "replace", "delete")
 }
+
+
+cdef inline void free_batch_buffer(vel_buffer *buffer) noexcept:
+    if buffer.size <= FREED_ATTACHED_MAX:
+        buffer_free(buffer)
+    else:
+        with nogil:
+            buffer_free(buffer)
 
 
 @cython.final
@@ -50,8 +59,8 @@ cdef class _Batch:
         self.ids = []
 
     def __dealloc__(self):
-        buffer_free(&self.writes)
-        buffer_free(&self.bodies)
+        free_batch_buffer(&self.writes)
+        free_batch_buffer(&self.bodies)
         while self.ids is not None and len(self.ids) > IDS_FREED_AT_ONCE:
             del self.ids[len(self.ids) - IDS_FREED_AT_ONCE:]
             offer_gil()

@@ -12,7 +12,7 @@ from velocity._core.document import Document
 from velocity._core.engine import CASResult
 from velocity._core.errors import ConflictError, NotFoundError, SchemaError, document_not_found
 from velocity._core.foreign import Fields, TimeToLive
-from velocity._core.limits import checked
+from velocity._core.limits import LongList, checked
 from velocity._core.usage import forwarder
 from velocity.py.api.backend import Op, OpKind
 from velocity.py.api.call_forms import accepts_mapping, accepts_upsert, upsert_by_id
@@ -301,7 +301,7 @@ class CollectionDocuments(CollectionDefinition):
         """
         self._check_level(consistency, True)
         ids = bulk.id_list(ids, "delete")
-        deletes: list[Op] = [("delete", self, id, None, None, None) for id in ids]
+        deletes: list[Op] = LongList(("delete", self, id, None, None, None) for id in ids)
         return sum(bulk.apply_to(self, checked(deletes)))
 
     @intercepted

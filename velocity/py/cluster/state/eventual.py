@@ -26,6 +26,7 @@ from velocity._core.errors import (
     UnavailableError,
     collection_dropped_error,
 )
+from velocity._core.limits import LongList
 from velocity._core.loggers import logger
 from velocity._core.suggestions import similar
 from velocity.py.api.backend import Op
@@ -147,7 +148,7 @@ class EventualBackend(EmbeddedBackend):
 
     def apply(self, ops: Iterable[Op]) -> list[int]:
         """Takes the operations one at a time, as the engine does, since an error names the last."""
-        tombstones: list[Op] = []
+        tombstones: list[Op] = LongList()
 
         def with_tombstones() -> Iterator[Op]:
             for op in ops:
