@@ -14,7 +14,7 @@ from support.processes.children import run_in_fork
 from support.queues import BRIEF, HOUR
 from support.threads import running
 from support.waiting import DEADLINE, eventually
-from velocity.py.api.queue import schedules, settlement
+from velocity.py.api.queue import schedules, settlement, worker
 from velocity.py.api.queue.state import Backoff
 
 
@@ -87,6 +87,18 @@ def test_the_threads_end_with_the_handle(tmp_path, closes):
     db = None
     eventually(lambda: gc.collect() >= 0 and set(threading.enumerate()) <= before, every=0.05)
     velocity.open(tmp_path, lock_timeout=DEADLINE).close()
+
+
+def test_work_returns_after_its_threads_have_ended(monkeypatch):
+    monkeypatch.setattr(worker, "LINGER", DEADLINE)
+    with velocity.open() as db:
+        queue, stop, before = db.queue("jobs"), threading.Event(), set(threading.enumerate())
+        for _ in range(50):
+            queue.put(0)
+            queue.work(lambda job: stop.set(), stop=stop)
+            stop.clear()
+            names = {thread.name for thread in set(threading.enumerate()) - before}
+            assert names <= {"velocity-leases"}
 
 
 def test_a_queue_whose_handle_has_no_variable_keeps_its_timer():

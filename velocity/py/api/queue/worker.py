@@ -14,7 +14,7 @@ import threading
 import time
 import traceback
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from types import CoroutineType
@@ -120,6 +120,8 @@ class Worker(ABC):
         self._has_ended = False
         self._is_graceful = True
         self._failure: BaseException | None = None
+        self._helpers: list[threading.Thread] = []  # they end as soon as the worker has
+        self._stop_watcher: threading.Thread | None = None  # it ends at once only if `stop` is set
 
     def limit_to(self, job: Job) -> None:
         """Make `run` end after this job, which is already held, and claim no other."""
@@ -222,11 +224,14 @@ class Worker(ABC):
             if signals:
                 stack.enter_context(on_stop_signals(self._on_signal))
             if self._queue._state.store.has_rules:
-                stack.callback(Timer(self._queue._state).stop)
+                timer = Timer(self._queue._state)
+                stack.callback(timer.stop)
+                self._helpers.append(timer.thread)
             if self._stop is not None and not is_async(self._stop.wait):
-                _start_thread("velocity-worker-stop", self._watch_stop)
+                self._stop_watcher = _start_thread("velocity-worker-stop", self._watch_stop)
             stack.callback(self._watchdog.stop)
-            _start_thread("velocity-worker-watchdog", partial(self._watchdog.run, self._on_lost))
+            watch = partial(self._watchdog.run, self._on_lost)
+            self._helpers.append(_start_thread("velocity-worker-watchdog", watch))
             yield
         if self._failure is not None:
             raise self._failure
@@ -288,10 +293,12 @@ class ThreadWorker(Worker):
             finally:
                 self._end()
                 self._give_up_jobs()
-                end = time.monotonic() + LINGER
-                for thread in self._threads:
-                    if thread not in self._busy:
-                        thread.join(max(0, end - time.monotonic()))
+                is_drained = not (self._slots.held or self._slots.abandoned)
+                _join(each for each in self._threads if is_drained or each not in self._busy)
+        # The program may exit now, and finalization stops a daemon thread wherever it is.
+        if self._stop_watcher is not None and self._stop.is_set():
+            self._helpers.append(self._stop_watcher)
+        _join(self._helpers)
 
     def _on_lost(self, jobs: list[Job]) -> None:
         self._wake()
@@ -436,6 +443,12 @@ def _exit_fork(error: BaseException) -> NoReturn:
         sys.stdout.flush()
     finally:
         os._exit(status)
+
+
+def _join(threads: Iterable[threading.Thread]) -> None:
+    end = time.monotonic() + LINGER
+    for thread in threads:
+        thread.join(max(0, end - time.monotonic()))
 
 
 def _start_thread(name: str, run: Callable[[], None]) -> threading.Thread:
