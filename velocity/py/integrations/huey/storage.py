@@ -215,10 +215,14 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
 
         self._commit(write, job)
 
-    def reserve(self) -> tuple[bytes | None, velocity.Job | None]:
-        """Wait for a task, and return it with its job, whose lease renews itself."""
+    def reserve(self) -> tuple[Any, ...]:
+        """Wait for a task, and return it with its job, whose lease renews itself.
+
+        From Huey 3.6.3, a third item of None leaves the task's retries as they are.
+        """
         job = self.queue.claim(TASKS, wait=self.read_timeout)
-        return (None, None) if job is None else (job.body, job)
+        reserved = (None, None) if job is None else (job.body, job)
+        return (*reserved, None) if hasattr(BaseStorage, "task_leases") else reserved
 
     def ack(self, receipt: velocity.Job) -> bool:
         """Remove a reserved task. Return False if its lease was lost."""
@@ -235,7 +239,7 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
 
     def dequeue(self) -> bytes | None:
         """Wait for a task, and remove it at once."""
-        data, job = self.reserve()
+        data, job, *_ = self.reserve()
         return data if job is not None and job.done() else None
 
     def queue_size(self) -> int:
