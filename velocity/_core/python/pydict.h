@@ -13,7 +13,7 @@
 
 #include "base/base.h"
 
-#if PY_VERSION_HEX >= 0x030B0000 && PY_VERSION_HEX < 0x030F0000 && !defined(PYPY_VERSION)
+#if PY_VERSION_HEX >= 0x030B0000 && PY_VERSION_HEX < 0x03100000 && !defined(PYPY_VERSION)
 #define PYDICT_LAYOUT_KNOWN 1
 #undef _PyGC_FINALIZED  /* a macro in 3.12's public header, but a function in its internal one */
 #ifndef Py_BUILD_CORE
