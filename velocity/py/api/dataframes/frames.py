@@ -8,7 +8,7 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.engine import ColumnData
 from velocity._core.errors import MemoryLimitError, QueryError
-from velocity._core.limits import check, checked, expect
+from velocity._core.limits import checked, expect
 from velocity.py.api.dataframes import columns
 from velocity.py.api.dataframes.columns import INT, NULL, ColumnSource, import_extra
 from velocity.py.language.id_field import ID
@@ -70,8 +70,7 @@ def _nested_series(pandas: Any, pyarrow: Any, array: Any) -> Any:
     """
     with_nulls = [array.slice(row, 1) for row in _rows_with_nulls(pyarrow.types, array)]
     steps = []
-    for start in range(0, len(array), _STEP_ROWS):
-        check()
+    for start in checked(range(0, len(array), _STEP_ROWS)):
         rows = pyarrow.concat_arrays([*with_nulls, array.slice(start, _STEP_ROWS)])
         steps.append(_converted(rows).iloc[len(with_nulls) :])
     return pandas.concat(steps, ignore_index=True)
