@@ -18,6 +18,17 @@ from velocity import TLSConfig
 SERVER, CLIENT = ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH
 PEM = serialization.Encoding.PEM
 DAY = 86_400
+CA_USAGE = x509.KeyUsage(
+    digital_signature=False,
+    content_commitment=False,
+    key_encipherment=False,
+    data_encipherment=False,
+    key_agreement=False,
+    key_cert_sign=True,
+    crl_sign=True,
+    encipher_only=False,
+    decipher_only=False,
+)
 
 
 def after(seconds: float) -> datetime:
@@ -46,7 +57,13 @@ class Issued:
         builder = x509.CertificateBuilder(
             signer.subject, self.subject, self.key.public_key(), self.serial, *map(after, valid)
         ).add_extension(x509.BasicConstraints(is_ca, None), critical=True)
-        if not is_ca:
+        # From Python 3.13, default contexts require the key identifiers and a CA's key usage.
+        own = x509.SubjectKeyIdentifier.from_public_key(self.key.public_key())
+        issuers = x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.key.public_key())
+        builder = builder.add_extension(own, critical=False).add_extension(issuers, critical=False)
+        if is_ca:
+            builder = builder.add_extension(CA_USAGE, critical=True)
+        else:
             names = x509.SubjectAlternativeName(map(_host, hosts))
             builder = builder.add_extension(names, critical=False)
             builder = builder.add_extension(x509.ExtendedKeyUsage(usages), critical=False)
