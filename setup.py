@@ -133,7 +133,7 @@ DIRECTIVES = {
     "wraparound": False,
 }
 C_FLAGS = [
-    "-std=gnu11",
+    "-std=gnu2x",  # C23, in the spelling that GCC before 14 and Clang before 18 also accept
     "-fvisibility=hidden",
     "-ffp-contract=off",  # fused multiply-add would round differently on Arm than on x86-64
     "-Wall",
@@ -158,6 +158,7 @@ def generated_flags(extension: Extension) -> list[str]:
     """Return the flags for Cython's output."""
     # GCC needs 15 seconds to check the indentation of the engine's file.
     flags = [*extension.extra_compile_args, "-Wno-misleading-indentation"]
+    flags += ["-Wno-missing-field-initializers"]  # Cython omits the private slots of types
     flags += PROFILES[BUILD].hot if extension.name in HOT else PROFILES[BUILD].cold
     if "-g" in flags:
         flags += ["-g1"]  # line tables suffice for stack traces, and tracking variables is slow

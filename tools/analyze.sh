@@ -14,7 +14,7 @@ check() {
     local log new
     if log=$("${CLANG:-clang}" --analyze --analyzer-output text-minimal \
         -Xclang -analyzer-config -Xclang mode=shallow,max-nodes=20000 \
-        -std=gnu11 -DVEL_DEBUG -Ivelocity/_core -isystem "$headers" -x c "$1" 2>&1); then
+        -std=gnu2x -DVEL_DEBUG -Ivelocity/_core -isystem "$headers" -x c "$1" 2>&1); then
         new=$(sed -n "s|.* warning: .*\[\(.*\)\]$|${1#velocity/_core/} \1|p" <<< "$log" |
             sort | comm -23 - <(sort tools/analyze.known))
         [ -n "$new" ] || return 0

@@ -20,7 +20,7 @@ targets=("$@")
 clang=${CLANG:-clang}
 python=${PYTHON:-.venv/bin/python}
 out=build/fuzz
-flags=(-std=gnu11 -g -O1 -DVEL_DEBUG -fno-omit-frame-pointer -Wall -Wextra -Wno-unused-parameter
+flags=(-std=gnu2x -g -O1 -DVEL_DEBUG -fno-omit-frame-pointer -Wall -Wextra -Wno-unused-parameter
     -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all -Ivelocity/_core)
 core=(entropy files locks pages threads
     base buffer xxh3 lz value value_check value_compare value_lookup value_merge value_key

@@ -44,7 +44,7 @@ jobs:
         command: ${{ fromJSON(needs.plan.outputs.commands) }}
     # Stages install Debian packages, and tests switch users and mount file systems.
     container:
-      image: python:3.11-bookworm
+      image: python:3.15-bookworm
       options: --init --privileged --shm-size=6g
     steps:
       - uses: actions/checkout@v7

@@ -21,7 +21,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
         with:
-          python-version: "3.13"
+          python-version: "3.15"
       - run: python -m pip install build
       - run: python -m build --sdist
       - name: List the Python versions, which are built and tested in parallel
@@ -70,7 +70,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
         with:
-          python-version: "3.13"
+          python-version: "3.15"
       - run: python -m pip install pip-audit uv
       - name: Check the dependencies and extras of every target for known vulnerabilities
         run: python .ci/check_dependencies.py audit

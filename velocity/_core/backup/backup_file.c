@@ -8,7 +8,7 @@
 #include "value/record.h"
 #include "value/value.h"
 
-static const char MAGIC[8] = "VELBACK1";
+static const char MAGIC[] = "VELBACK1";
 
 #define COLLECTION_HEADER 16u
 

@@ -6,7 +6,7 @@
 #include "base/xxh3.h"
 #include "log/fileio.h"
 
-static const char MAGIC[8] = "VELSESS1";
+static const char MAGIC[] = {'V', 'E', 'L', 'S', 'E', 'S', 'S', '1'};
 
 #define SESSIONS_MAX 4096u  /* older ones are discarded */
 #define CHECKSUM_SIZE 8u

@@ -1,6 +1,6 @@
 /* base.h: statuses, errors, atomics, locks and little-endian access. Every core file uses it.
  *
- * The core is plain C11 with no Python in it, except the files named py*. Functions are noun_verb
+ * The core is plain C23 with no Python in it, except the files named py*. Functions are noun_verb
  * on their struct, return a vel_status, and pass results through out-pointers. A negative status is
  * an error and fills a vel_error when the function takes one; a positive one is a normal outcome.
  *

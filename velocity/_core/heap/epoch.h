@@ -21,7 +21,7 @@
  *
  * Ordering: a reader stores its pin and loads references, while a writer unlinks a block and loads
  * the pins. Each has a full fence in between, so one sees the other (epoch.c). membarrier is
- * outside C11: it acts as such a fence at the reader's compiler fence. The writer acquires each
+ * outside C23: it acts as such a fence at the reader's compiler fence. The writer acquires each
  * slot, which orders earlier reads before the reuse of a block. It may find the unpin or already
  * the next pin, possibly of another thread, so both are release stores.
  */

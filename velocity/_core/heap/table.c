@@ -81,9 +81,10 @@ void table_insert(vel_table *t, uint64_t hash, vel_ref ref) {
 /* The position of the slot that refers to `ref`. */
 VEL_INLINE uint64_t slot_of(const uint64_t *slots, uint64_t mask, uint64_t hash, vel_ref ref) {
     uint64_t value = table_slot_value(hash, ref), at = table_tag(hash) & mask;
-    for (uint64_t left = mask + 1; slots[at] != value; left--) {
-        vel_assert(left && slots[at] != TABLE_EMPTY);
+    while (slots[at] != value) {
+        vel_assert(slots[at] != TABLE_EMPTY);
         at = (at + 1) & mask;
+        vel_assert(at != (table_tag(hash) & mask));
     }
     return at;
 }

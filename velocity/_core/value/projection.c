@@ -124,6 +124,7 @@ static vel_status add_items(const copy *c, const projection_node *node, const ui
     size_t at;
     if (!(item = varint_read(item, end, &left))) return VEL_E_CORRUPT;
     vel_status status = count_begin(c->out, &at);
+    if (status) return status;
     for (; left && !status; left--, item = next) {
         if (!(next = value_skip(item, end))) return VEL_E_CORRUPT;
         status = add_part(c, node, item, item, next, depth, &count);
