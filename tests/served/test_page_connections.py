@@ -8,6 +8,7 @@ import os
 import select
 import socket
 import ssl
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from urllib.parse import urlsplit
 
@@ -44,13 +45,17 @@ def client_of(page, stack, sent):
 
 
 def is_answered(client, request):
-    try:
+    """Uses a new thread, since CPython reports a broken pipe on a thread's next TLS socket too."""
+
+    def ask():
         client.sendall(request)
         with http.client.HTTPResponse(client) as response:
             response.begin()
             return json.load(response)["ok"]
-    except (ConnectionError, ssl.SSLError):
-        return False
+
+    with ThreadPoolExecutor(1) as pool, suppress(ConnectionError, ssl.SSLError):
+        return pool.submit(ask).result(DEADLINE)
+    return False
 
 
 @pytest.mark.parametrize(
