@@ -10,7 +10,7 @@ from velocity._core.codec import Codec
 
 SHAPES_EXPECTED = (
     sys.implementation.name == "cpython"
-    and sys.version_info < (3, 15)
+    and sys.version_info < (3, 16)
     and not sysconfig.get_config_var("Py_GIL_DISABLED")
 )
 
