@@ -150,18 +150,24 @@ int shutdown(int fd, int how) {
     return REAL(shutdown)(fd, how);
 }
 
-/* poll_nocancel: the end of the input is POLLHUP, and an entry without events is ignored. */
-int poll(struct pollfd *fds, nfds_t count, int ms) {
+/* poll_nocancel: the end of the input is POLLHUP, and an entry without events is ignored.
+ * macOS has only poll, but CPython calls this on Linux from 3.15. */
+int ppoll(struct pollfd *fds, nfds_t count, const struct timespec *timeout, const sigset_t *mask) {
     struct pollfd own[count + 1];
     for (nfds_t i = 0; i < count; i++) {
         own[i] = fds[i];
         if (!own[i].events) own[i].fd = -1;
         if (own[i].events & (POLLIN | POLLHUP)) own[i].events |= POLLRDHUP;
     }
-    int ready = REAL(poll)(own, count, ms);
+    int ready = REAL(ppoll)(own, count, timeout, mask);
     for (nfds_t i = 0; ready >= 0 && i < count; i++) {
         short what = own[i].revents;
         fds[i].revents = what & POLLRDHUP ? (what & ~(POLLRDHUP | POLLOUT)) | POLLHUP : what;
     }
     return ready;
+}
+
+int poll(struct pollfd *fds, nfds_t count, int ms) {
+    struct timespec timeout = {ms / 1000, ms % 1000 * 1000000L};
+    return ppoll(fds, count, ms < 0 ? NULL : &timeout, NULL);
 }
