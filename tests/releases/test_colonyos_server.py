@@ -19,7 +19,7 @@ PRIVATE_KEYS = {"server": 1, "colony": 2, "user": 3, "worker": 4, "pending": 5}
 @pytest.fixture
 def call(archive):
     """A function that sends a signed request to a server, and checks the HTTP status."""
-    pytest.importorskip("coincurve")
+    pytest.importorskip("bench.colonyos.signing")
     pytest.importorskip("prometheus_client")
     from bench.colonyos.client import Identity, result_of
     from support.colonyos.programs import Server
