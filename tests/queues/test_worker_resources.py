@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import functools
 import gc
 import subprocess
 import sys
 import threading
+from contextlib import nullcontext
 
 import pytest
 
@@ -89,13 +91,23 @@ def test_the_threads_end_with_the_handle(tmp_path, closes):
     velocity.open(tmp_path, lock_timeout=DEADLINE).close()
 
 
-def test_work_returns_after_its_threads_have_ended(monkeypatch):
+@pytest.mark.parametrize("raises", [False, True])
+def test_work_ends_after_its_threads_have_ended(monkeypatch, raises):
+    async def needs_asyncio(job):
+        pass
+
+    @functools.wraps(needs_asyncio)
+    def handler(job):
+        stop.set()
+        return needs_asyncio(job) if raises else None
+
     monkeypatch.setattr(worker, "LINGER", DEADLINE)
     with velocity.open() as db:
         queue, stop, before = db.queue("jobs"), threading.Event(), set(threading.enumerate())
         for _ in range(50):
             queue.put(0)
-            queue.work(lambda job: stop.set(), stop=stop)
+            with pytest.raises(velocity.QueryError, match="async") if raises else nullcontext():
+                queue.work(handler, stop=stop)
             stop.clear()
             names = {thread.name for thread in set(threading.enumerate()) - before}
             assert names <= {"velocity-leases"}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import threading
 from collections.abc import Coroutine
 from contextlib import suppress
 from functools import partial
@@ -65,6 +66,9 @@ class TaskWorker(Worker):
     async def _await_stop(self) -> None:
         await self._stop.wait()
         self._request_stop()
+
+    def _join_helper(self, thread: threading.Thread) -> None:
+        """Do nothing, because a join would block the event loop."""
 
     def _wake(self) -> None:
         with suppress(RuntimeError):  # the loop is closed

@@ -14,7 +14,7 @@ import threading
 import time
 import traceback
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from types import CoroutineType
@@ -120,8 +120,6 @@ class Worker(ABC):
         self._has_ended = False
         self._is_graceful = True
         self._failure: BaseException | None = None
-        self._helpers: list[threading.Thread] = []  # they end as soon as the worker has
-        self._stop_watcher: threading.Thread | None = None  # it ends at once only if `stop` is set
 
     def limit_to(self, job: Job) -> None:
         """Make `run` end after this job, which is already held, and claim no other."""
@@ -142,6 +140,10 @@ class Worker(ABC):
     @abstractmethod
     def _cancel_claims(self) -> None:
         """End the waits of the claims in progress."""
+
+    @abstractmethod
+    def _join_helper(self, thread: threading.Thread) -> None:
+        """Wait for a thread of `_managing` that is about to end, if `run` may block."""
 
     def _terms_of(self, claim: Claim) -> tuple[int, float | None]:
         """Return the count and the wait. A full database may have memory for only one claim."""
@@ -216,22 +218,27 @@ class Worker(ABC):
             if self._stop.wait(SLEEP_MAX):
                 self._request_stop()
 
+    def _join_stop_watcher(self, thread: threading.Thread) -> None:
+        if self._stop.is_set():  # otherwise it is in a wait that nothing interrupts
+            self._join_helper(thread)
+
     @contextmanager
     def _managing(self, signals: bool) -> Iterator[None]:
         """Enclose the life of the runners. Raises the error that has ended one of them."""
-        with ExitStack() as stack:
+        with ExitStack() as joins, ExitStack() as stack:
             stack.enter_context(printing_warnings())
             if signals:
                 stack.enter_context(on_stop_signals(self._on_signal))
             if self._queue._state.store.has_rules:
                 timer = Timer(self._queue._state)
                 stack.callback(timer.stop)
-                self._helpers.append(timer.thread)
+                joins.callback(self._join_helper, timer.thread)
             if self._stop is not None and not is_async(self._stop.wait):
-                self._stop_watcher = _start_thread("velocity-worker-stop", self._watch_stop)
+                watcher = _start_thread("velocity-worker-stop", self._watch_stop)
+                joins.callback(self._join_stop_watcher, watcher)
             stack.callback(self._watchdog.stop)
             watch = partial(self._watchdog.run, self._on_lost)
-            self._helpers.append(_start_thread("velocity-worker-watchdog", watch))
+            joins.callback(self._join_helper, _start_thread("velocity-worker-watchdog", watch))
             yield
         if self._failure is not None:
             raise self._failure
@@ -294,11 +301,14 @@ class ThreadWorker(Worker):
                 self._end()
                 self._give_up_jobs()
                 is_drained = not (self._slots.held or self._slots.abandoned)
-                _join(each for each in self._threads if is_drained or each not in self._busy)
-        # The program may exit now, and finalization stops a daemon thread wherever it is.
-        if self._stop_watcher is not None and self._stop.is_set():
-            self._helpers.append(self._stop_watcher)
-        _join(self._helpers)
+                end = time.monotonic() + LINGER
+                for thread in self._threads:
+                    if is_drained or thread not in self._busy:
+                        thread.join(max(0, end - time.monotonic()))
+
+    def _join_helper(self, thread: threading.Thread) -> None:
+        """The program may exit next, and finalization stops a daemon thread wherever it is."""
+        thread.join(LINGER)
 
     def _on_lost(self, jobs: list[Job]) -> None:
         self._wake()
@@ -443,12 +453,6 @@ def _exit_fork(error: BaseException) -> NoReturn:
         sys.stdout.flush()
     finally:
         os._exit(status)
-
-
-def _join(threads: Iterable[threading.Thread]) -> None:
-    end = time.monotonic() + LINGER
-    for thread in threads:
-        thread.join(max(0, end - time.monotonic()))
 
 
 def _start_thread(name: str, run: Callable[[], None]) -> threading.Thread:
