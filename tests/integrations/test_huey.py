@@ -83,6 +83,57 @@ def test_touch_sets_the_lease_and_a_late_acknowledgement_is_rejected(huey, caplo
     assert "was lost" in caplog.text
 
 
+since_3_6_3 = pytest.mark.skipif(
+    Version(version("huey")) < Version("3.6.3"), reason="this version of Huey has no task leases"
+)
+
+
+@since_3_6_3
+@pytest.mark.parametrize("kind", [VelocityHuey, Huey])
+def test_a_task_has_its_own_lease_timeout(url, kind):
+    huey = kind("app", storage_class=VelocityStorage, url=url, lease=HOUR)
+    huey.task(lease_timeout=5 * HOUR)(echo)()
+    job = huey.storage.queue.get(huey.dequeue().receipt.id)
+    assert timedelta(hours=5) <= job.due - job.started < timedelta(hours=6)
+
+
+@pytest.fixture
+def dead(huey):
+    """The tasks 0 to 3 as `dlq()` returns them. The last has died on its way from the schedule."""
+    task = huey.task()(echo)
+    for number in range(4):
+        (huey.add_schedule if number == 3 else huey.enqueue)(task.s(number))
+        assert next_task(huey).receipt.fail("a crash")
+    return huey.dlq()
+
+
+@since_3_6_3
+def test_the_dead_letter_queue_lists_and_revives_dead_jobs(huey, dead):
+    assert [task.args for task in dead] == [(0,), (1,), (2,), (3,)]
+    assert (huey.dlq_count(), huey.dlq(2), len(huey.storage.dlq_items())) == (4, dead[:2], 4)
+    assert (huey.dlq_requeue(dead[1]), huey.dlq_requeue(dead[1]), work(huey)) == (1, 0, 1)
+    assert (huey.dlq_requeue(count=1), work(huey)) == (1, 0)
+    assert (huey.dlq_requeue(), {work(huey), work(huey)}) == (2, {2, 3})
+    assert (huey.dlq_count(), huey.dlq(), huey.dlq_requeue()) == (0, [], 0)
+
+
+@since_3_6_3
+def test_discarding_dead_tasks_keeps_a_revived_one(huey, dead):
+    assert (huey.touch(dead[0]), huey.ack(dead[0]), huey.dlq()) == (False, True, dead[1:])
+    assert (huey.dlq_requeue(dead[1]), huey.ack(dead[1])) == (1, False)
+    huey.storage.flush_dlq()
+    assert (counted(huey.storage.queue), work(huey)) == ({"ready": 1}, 1)
+
+
+@since_3_6_3
+def test_a_dead_task_may_be_executed_or_enqueued_and_then_discarded(huey, dead):
+    assert huey.execute(dead[0]) == 0
+    huey.enqueue(dead[1])
+    huey.add_schedule(dead[2])
+    assert [huey.ack(task) for task in dead] == [True] * 4
+    assert ({work(huey), work(huey)}, counted(huey.storage.queue)) == ({1, 2}, {})
+
+
 def test_fractional_priorities_keep_their_order(huey):
     task = huey.task()(echo)
     for priority in (0.25, -1, float("inf"), 0.5, 2):

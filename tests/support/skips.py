@@ -22,7 +22,7 @@ EXPECTED = (
     r"requires MongoDB 8\.",
     r"its own data directory",
     # It does not apply to this interpreter, or to the oldest version of a package.
-    r"^this version of Polars has no ",
+    r"^this version of (Huey|Polars) has no ",
     r"requires Python 3\.",
     r"the layout is not used",
     r"^without its hooks, ",

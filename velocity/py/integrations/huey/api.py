@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import copy
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from datetime import datetime, timedelta, timezone
 from functools import partial
 from typing import Any
@@ -23,7 +23,9 @@ from velocity.py.integrations.huey.storage import (
     TASKS,
     VelocityStorage,
     executing,
+    job_of,
     logger,
+    message_of,
 )
 
 _TOPICS = [TASKS, SCHEDULE]
@@ -66,10 +68,9 @@ class VelocityHuey(framework.HookedHuey):
         else:
             running = executing.get()
             previous = running if running is not None and task is running.on_complete else task
-            # Code that wraps the storage's method may accept only Huey's own arguments.
-            replaced = [] if previous.receipt is None else [previous.receipt]
-            self.storage.enqueue(*self._prepare(task), *replaced)
-            previous.receipt = None
+            with _replacing(previous) as job:
+                # Code that wraps the storage's method may accept only Huey's own arguments.
+                self.storage.enqueue(*self._prepare(task), *([] if job is None else [job]))
         if not self.results:
             return None
         results = framework.pipeline_results(self, task)
@@ -89,8 +90,8 @@ class VelocityHuey(framework.HookedHuey):
         eta = task.eta or now
         delay = self._epoch(eta) - self._epoch(now) if eta > now else 0
         message = self.serialize_task(task)
-        self.storage.add_to_schedule(message, eta, task.priority, delay, task.receipt)
-        task.receipt = None
+        with _replacing(task) as job:
+            self.storage.add_to_schedule(message, eta, task.priority, delay, job)
         framework.emit(self, signals.SIGNAL_SCHEDULED, task)
 
     def _epoch(self, moment: datetime) -> float:
@@ -140,8 +141,8 @@ class VelocityHuey(framework.HookedHuey):
             callback.extend_data(([part and self.serializer.deserialize(part) for part in parts],))
             return self._prepare(callback)
 
-        self.storage.join_chord(chord, self.serializer.serialize(value), member.receipt, prepare)
-        member.receipt = None
+        with _replacing(member) as job:
+            self.storage.join_chord(chord, self.serializer.serialize(value), job, prepare)
 
     # --- running tasks ---
 
@@ -152,7 +153,9 @@ class VelocityHuey(framework.HookedHuey):
         if (job := self.storage.queue.claim(_TOPICS, wait=self.storage.read_timeout)) is None:
             return None
         try:
-            task = self.deserialize_task(job.body if job.topic == TASKS else job.body["message"])
+            task = self.deserialize_task(message_of(job))
+            if framework.HAS_TASK_LEASES and task.lease_timeout:
+                job.extend(task.lease_timeout)
         except Exception as error:  # a consumer with other code may be able to load it
             job.retry(self.storage.lease, error)
             raise
@@ -164,7 +167,7 @@ class VelocityHuey(framework.HookedHuey):
 
     def execute(self, task: Any, timestamp: datetime | None = None) -> Any:
         """Run a task. If it is interrupted, it returns to the queue at once."""
-        job, token = task.receipt, executing.set(task)
+        job, token = job_of(task), executing.set(task)
         try:
             value = super().execute(task, timestamp)
         except BaseException as error:
@@ -179,7 +182,7 @@ class VelocityHuey(framework.HookedHuey):
 
     def _around_execution(self, task: Any, proceed: Callable[[], Any]) -> Any:
         """Keep a task in the queue if the transaction that completes its job did not commit."""
-        if (job := task.receipt) is None or not self._is_queued:
+        if (job := job_of(task)) is None or not self._is_queued:
             return proceed()
         task.execute = partial(run_task, task, job, task.execute)
         try:
@@ -197,11 +200,8 @@ class VelocityHuey(framework.HookedHuey):
 
     def _allows_signal(self, signal: str, task: Any) -> bool:
         """A task that has committed does not count as interrupted: a handler would repeat it."""
-        return (
-            signal != signals.SIGNAL_INTERRUPTED
-            or not task.receipt
-            or not is_committed(task.receipt)
-        )
+        job = job_of(task)
+        return signal != signals.SIGNAL_INTERRUPTED or job is None or not is_committed(job)
 
     def ack(self, task: Any) -> Any:
         """Remove a task from the queue. Return False if its lease was lost."""
@@ -223,6 +223,14 @@ class VelocityHuey(framework.HookedHuey):
         """Release locks and return their names. Those of other running processes stay held."""
         known = framework.lock_names(self) | {each.strip() for each in names}
         return {name for name in known if self.lock_task(name).clear()}
+
+
+@contextlib.contextmanager
+def _replacing(task: Any) -> Iterator[velocity.Job | None]:
+    """Yield the task's job, if it has one, for a write that acknowledges it."""
+    yield (job := job_of(task))
+    if job is not None:
+        task.receipt = None
 
 
 def _restart_expiry(task: Any) -> None:

@@ -8,8 +8,11 @@ from functools import partial
 from typing import Any
 
 from huey import Huey, consumer
+from huey.storage import BaseStorage
 
 from velocity.py.runtime.stop_signals import StopRequests
+
+HAS_TASK_LEASES = hasattr(BaseStorage, "task_leases")  # from Huey 3.6.3
 
 
 class Consumer(consumer.Consumer):  # type: ignore[misc]

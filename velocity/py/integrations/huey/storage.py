@@ -22,11 +22,13 @@ import velocity
 from velocity.py.api.queue.outages import FULL, with_resends
 from velocity.py.api.writes.attempts import ATTEMPTS_MAX
 from velocity.py.integrations.databases import database
+from velocity.py.integrations.huey.framework import HAS_TASK_LEASES
 from velocity.py.integrations.levels import strong_collection
 from velocity.py.integrations.writes import is_job_of, retry_while_held, store_result
 
 T = TypeVar("T")
 Key = str | bytes
+Receipt = velocity.Job | str  # the job of a reserved task, or the id of a dead job
 Write = Callable[[velocity.Transaction], object]
 
 logger = logging.getLogger("huey")
@@ -222,10 +224,13 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
         """
         job = self.queue.claim(TASKS, wait=self.read_timeout)
         reserved = (None, None) if job is None else (job.body, job)
-        return (*reserved, None) if hasattr(BaseStorage, "task_leases") else reserved
+        return (*reserved, None) if HAS_TASK_LEASES else reserved
 
-    def ack(self, receipt: velocity.Job) -> bool:
-        """Remove a reserved task. Return False if its lease was lost."""
+    def ack(self, receipt: Receipt) -> bool:
+        """Remove a reserved or dead task. Return False if its receipt is no longer valid."""
+        if isinstance(receipt, str):
+            job = self.queue.get(receipt)
+            return job is not None and job.state == "dead" and self.queue.cancel(receipt)
         if receipt in self._deferred:
             self._commit(lambda tx: None, receipt)
             return not receipt.lost
@@ -233,9 +238,9 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
             _report_lost(receipt)
         return done
 
-    def touch(self, receipt: velocity.Job, timeout: float | None = None) -> bool:
+    def touch(self, receipt: Receipt, timeout: float | None = None) -> bool:
         """Begin a new lease of `timeout` seconds. Return False if the current one was lost."""
-        return receipt.extend(timeout)
+        return not isinstance(receipt, str) and receipt.extend(timeout)
 
     def dequeue(self) -> bytes | None:
         """Wait for a task, and remove it at once."""
@@ -303,6 +308,30 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
         """Remove the tasks in the schedule."""
         self.queue.purge(SCHEDULE)
 
+    # --- dead jobs, which are Huey's dead-letter queue ---
+
+    def dlq_size(self) -> int:
+        """Return the number of dead tasks."""
+        return self.queue.counts()["dead"]
+
+    def dlq_items(self, limit: int | None = None, receipts: bool = False) -> list[Any]:
+        """Return the dead tasks, by descending priority and then the oldest first."""
+        jobs = self._dead_jobs(limit)
+        return [(message_of(job), job.id) if receipts else message_of(job) for job in jobs]
+
+    def dlq_requeue(self, count: int | None = None, receipt: str | None = None) -> int:
+        """Revive the task of `receipt`, the first `count`, or all. Return their number."""
+        ids = [job.id for job in self._dead_jobs(count)] if receipt is None else [receipt]
+        return sum(map(self.queue.revive, ids))
+
+    def flush_dlq(self) -> None:
+        """Remove the dead tasks."""
+        for job in self._dead_jobs(None):
+            self.ack(job.id)
+
+    def _dead_jobs(self, limit: int | None) -> list[velocity.JobInfo]:
+        return self.queue.list("dead", limit=limit or max(1, self.dlq_size()))
+
     # --- results and other values ---
 
     def put_data(self, key: Key, value: bytes, is_result: bool = False) -> None:
@@ -320,8 +349,8 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
 
     def _running_job(self) -> velocity.Job | None:
         """Return the job of the caller's task, if that is a task of this storage."""
-        job = getattr(executing.get(), "receipt", None)
-        return job if isinstance(job, velocity.Job) and is_job_of(self.queue, job) else None
+        job = job_of(executing.get())
+        return job if job is not None and is_job_of(self.queue, job) else None
 
     def _idempotent(self, write: Callable[[], T]) -> T:
         """Make a write that may be repeated. That of a task outlasts an outage."""
@@ -404,6 +433,17 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
     def flush_counters(self) -> None:
         """Remove all counters."""
         self._counters.clear()
+
+
+def job_of(task: Any) -> velocity.Job | None:
+    """Return the job in which a task was delivered. A task from `dlq()` has none."""
+    receipt = getattr(task, "receipt", None)
+    return receipt if isinstance(receipt, velocity.Job) else None
+
+
+def message_of(job: velocity.Job | velocity.JobInfo) -> Any:
+    """Return the serialized task of a job."""
+    return job.body if job.topic == TASKS else job.body["message"]
 
 
 def _portable(name: object) -> str:
