@@ -55,6 +55,34 @@ def test_an_exit_ends_the_leases_of_jobs_and_locks(tmp_path, exit, owns):
         assert db.lock("lock").acquire(0)
 
 
+IDLE_DAEMON = """
+import atexit, sys, threading
+@atexit.register
+def after_the_release():
+    daemon.join(180)
+    print(taken)
+import velocity
+db, taken = velocity.connect(sys.argv[1], timeout=180), []
+job = (queue := db.queue("jobs", lease=3600)).claim()
+def wait_for_a_job():
+    while queue.get(job.id).state == "held":
+        taken.extend(queue.claim_many(1, wait=0.05))
+    taken.append(queue.claim(wait=0.05))
+(daemon := threading.Thread(target=wait_for_a_job, daemon=True)).start()
+"""
+
+
+def test_a_daemon_thread_does_not_claim_the_job_that_the_exit_has_released():
+    with velocity.open() as db, velocity.serve(db, "127.0.0.1:0") as server:
+        id = db.queue("jobs").put(1)
+        command = [sys.executable, "-c", IDLE_DAEMON, server.addresses[0]]
+        output = subprocess.check_output(
+            command, env=environment_for(sys.executable), text=True, timeout=DEADLINE
+        )
+        job = db.queue("jobs").get(id)
+        assert (output, job.state, job.attempts) == ("[None]\n", "ready", 1)
+
+
 HOLDERS = """
 import asyncio, os, signal, sys, threading, velocity, velocity.aio
 def handler(job):

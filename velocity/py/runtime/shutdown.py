@@ -25,6 +25,7 @@ JOIN_TIMEOUT = 1.0  # seconds for the thread of a closed engine
 _open_engines: weakref.WeakKeyDictionary[Any, BackgroundThread | None] = weakref.WeakKeyDictionary()
 _open_servers: weakref.WeakSet[Any] = weakref.WeakSet()
 _lease_holders: weakref.WeakSet[Any] = weakref.WeakSet()
+_released_by: set[int] = set()  # the pid of a process that has released its leases at exit
 
 
 def close_at_exit(engine: Any, thread: BackgroundThread | None = None) -> None:
@@ -62,8 +63,14 @@ def _release_if_alone() -> None:
 
 
 def _release_leases() -> None:
+    _released_by.add(os.getpid())
     for holder in list(_lease_holders):
         holder.release_leases()
+
+
+def is_exiting_daemon() -> bool:
+    """Whether the caller is a daemon thread, and its process has released its leases at exit."""
+    return bool(_released_by) and os.getpid() in _released_by and threading.current_thread().daemon
 
 
 @atexit.register

@@ -32,7 +32,7 @@ from velocity.py.api.queue.renewal import Renewal
 from velocity.py.api.queue.schedules import enqueue_due
 from velocity.py.api.queue.store import DUE, READY, JobStore
 from velocity.py.runtime.forks import reset_on_fork
-from velocity.py.runtime.shutdown import check_main_thread, release_at_exit
+from velocity.py.runtime.shutdown import check_main_thread, is_exiting_daemon, release_at_exit
 from velocity.py.runtime.threads import native_lock
 
 if TYPE_CHECKING:
@@ -168,6 +168,8 @@ class QueueState(QueueStateBase):
         self, topics: Sequence[str], count: int, lease: int, max_attempts: int
     ) -> tuple[int, Taken]:
         """Return the token and the jobs."""
+        if is_exiting_daemon():  # it would take the released jobs, and waste an attempt of each
+            count = 0
         store, token = self.store, self.claim_token()
         request = ClaimRequest(topics, count, lease, max_attempts, token, False, self._worker)
         while True:
