@@ -18,7 +18,7 @@ from huey.exceptions import HueyException, ResultTimeout, TaskException, TaskLoc
 from packaging.version import Version
 
 import velocity
-from support.queues import HOUR, counted
+from support.queues import BRIEF, HOUR, counted
 from support.waiting import DEADLINE, attempts, eventually
 from velocity.huey import VelocityHuey, VelocityStorage
 from velocity.py.integrations.databases import database
@@ -123,6 +123,33 @@ def test_discarding_dead_tasks_keeps_a_revived_one(huey, dead):
     assert (huey.dlq_requeue(dead[1]), huey.ack(dead[1])) == (1, False)
     huey.storage.flush_dlq()
     assert (counted(huey.storage.queue), work(huey)) == ({"ready": 1}, 1)
+
+
+@since_3_6_3
+def test_a_dead_task_is_either_revived_or_discarded(huey):
+    task, barrier = huey.task()(echo), threading.Barrier(2, timeout=DEADLINE)
+
+    def race(operation, dead):
+        barrier.wait()
+        return operation(dead)
+
+    with ThreadPoolExecutor(2) as pool:
+        for _ in range(100):
+            task()
+            huey.dequeue().receipt.fail("a crash")
+            dead_twice = huey.dlq() + huey.dlq()
+            revived, discarded = pool.map(race, [huey.dlq_requeue, huey.ack], dead_twice)
+            assert revived + discarded == 1
+            assert huey.storage.queue.purge() == revived
+
+
+def test_flush_removes_a_task_whose_last_lease_has_ended(new_huey):
+    huey = new_huey(max_attempts=1)
+    huey.task()(echo)()
+    huey.storage.queue.claim(renew=False).extend(BRIEF)
+    eventually(lambda: counted(huey.storage.queue) == {"dead": 1})
+    huey.flush()
+    assert counted(huey.storage.queue) == {}
 
 
 @since_3_6_3

@@ -18,6 +18,12 @@ T = TypeVar("T")
 _memory_waits = MemoryWaits()  # of all workers in this process
 
 
+def current_jobs(queue: velocity.Queue) -> velocity.Collection:
+    """Return a queue's collection, after storing the effects of ended delays and leases."""
+    queue._state.promote()
+    return queue.jobs
+
+
 def is_job_of(queue: velocity.Queue, job: velocity.Job) -> bool:
     return job._state is queue._state
 

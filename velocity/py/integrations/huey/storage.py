@@ -24,7 +24,7 @@ from velocity.py.api.writes.attempts import ATTEMPTS_MAX
 from velocity.py.integrations.databases import database
 from velocity.py.integrations.huey.framework import HAS_TASK_LEASES
 from velocity.py.integrations.levels import strong_collection
-from velocity.py.integrations.writes import is_job_of, retry_while_held, store_result
+from velocity.py.integrations.writes import current_jobs, is_job_of, retry_while_held, store_result
 
 T = TypeVar("T")
 Key = str | bytes
@@ -36,6 +36,8 @@ executing: ContextVar[Any] = ContextVar("executing", default=None)  # the task
 
 # The topics. The body of a task is its message. In the schedule it is {"eta": ..., "message": ...}.
 TASKS, SCHEDULE = "tasks", "schedule"
+DEAD = {"state": "dead"}
+ORDER = ["-priority", "due", "sequence"]  # of `Queue.list` within a state
 PRIORITY_SCALE = 1000  # Huey's priorities are floats, and the queue's are integers
 PRIORITY_MAX = 2**63 - 1
 DELAY_MAX = 10**9  # seconds. A task that is due later is scheduled again
@@ -229,8 +231,7 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
     def ack(self, receipt: Receipt) -> bool:
         """Remove a reserved or dead task. Return False if its receipt is no longer valid."""
         if isinstance(receipt, str):
-            job = self.queue.get(receipt)
-            return job is not None and job.state == "dead" and self.queue.cancel(receipt)
+            return current_jobs(self.queue).delete_where({"_id": receipt, **DEAD}) > 0
         if receipt in self._deferred:
             self._commit(lambda tx: None, receipt)
             return not receipt.lost
@@ -254,9 +255,7 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
 
     def enqueued_items(self, limit: int | None = None) -> list[bytes]:
         """Return the tasks that wait for a worker, the next one first."""
-        found = self.queue.jobs.find(
-            _waiting(TASKS), ["-priority", "due", "sequence"], limit or None
-        )
+        found = self.queue.jobs.find(_waiting(TASKS), ORDER, limit or None)
         return [job["body"] for job in found]
 
     def flush_queue(self) -> None:
@@ -315,22 +314,20 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
         return self.queue.counts()["dead"]
 
     def dlq_items(self, limit: int | None = None, receipts: bool = False) -> list[Any]:
-        """Return the dead tasks, by descending priority and then the oldest first."""
-        jobs = self._dead_jobs(limit)
+        """Return the dead tasks, by descending priority and then by the time of their death."""
+        jobs = self.queue.list("dead", limit=limit or max(1, self.dlq_size()))
         return [(message_of(job), job.id) if receipts else message_of(job) for job in jobs]
 
     def dlq_requeue(self, count: int | None = None, receipt: str | None = None) -> int:
         """Revive the task of `receipt`, the first `count`, or all. Return their number."""
-        ids = [job.id for job in self._dead_jobs(count)] if receipt is None else [receipt]
-        return sum(map(self.queue.revive, ids))
+        if receipt is not None:
+            return int(self.queue.revive(receipt))
+        found = current_jobs(self.queue).find(DEAD, ORDER, count or None, fields=["state"])
+        return sum(self.queue.revive(job.id) for job in found)
 
     def flush_dlq(self) -> None:
         """Remove the dead tasks."""
-        for job in self._dead_jobs(None):
-            self.ack(job.id)
-
-    def _dead_jobs(self, limit: int | None) -> list[velocity.JobInfo]:
-        return self.queue.list("dead", limit=limit or max(1, self.dlq_size()))
+        current_jobs(self.queue).delete_where(DEAD)
 
     # --- results and other values ---
 
@@ -433,6 +430,11 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
     def flush_counters(self) -> None:
         """Remove all counters."""
         self._counters.clear()
+
+    def flush_all(self) -> None:
+        """Remove the waiting and dead tasks, the schedule, the values and the counters."""
+        super().flush_all()
+        self.flush_dlq()
 
 
 def job_of(task: Any) -> velocity.Job | None:
