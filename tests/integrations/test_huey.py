@@ -127,10 +127,10 @@ def test_discarding_dead_tasks_keeps_a_revived_one(huey, dead):
 
 @since_3_6_3
 def test_a_dead_task_is_either_revived_or_discarded(huey):
-    task, barrier = huey.task()(echo), threading.Barrier(2, timeout=DEADLINE)
+    task, barrier = huey.task()(echo), threading.Barrier(2)
 
     def race(operation, dead):
-        barrier.wait()
+        barrier.wait(DEADLINE)
         return operation(dead)
 
     with ThreadPoolExecutor(2) as pool:

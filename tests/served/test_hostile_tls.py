@@ -116,6 +116,17 @@ def test_records_that_arrive_together_are_answered_despite_backpressure(site):
     assert all(LARGE in client.channel.receive().payload for _ in range(60))
 
 
+def test_replies_of_several_frames_stay_intact_among_others(site):
+    client, vanishing, counts = site.greeted(), site.greeted(), [1, 120, 2, 60, 1]
+    calls = [site.calls.get_many(["large"] * count) for count in counts]
+    for each in (client, vanishing):
+        each.socket.sendall(b"".join(each.records_of(call, 3 + n) for n, call in enumerate(calls)))
+    eventually(lambda: len(vanishing.channel.receive().payload) > 60 * len(LARGE), every=0)
+    vanishing.socket.close()
+    replies = dict(client.channel.receive()[::2] for _ in calls)
+    assert [replies[3 + n].count(LARGE) for n in range(len(calls))] == counts
+
+
 def test_requests_may_arrive_with_the_end_of_the_handshake(site):
     client, call = site.open(), site.calls.put("early", {})
     client.filter.decrypt(b"")

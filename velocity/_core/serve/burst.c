@@ -19,7 +19,7 @@ bool burst_add(vel_server *s, vel_connection *c, vel_job *job) {
 void burst_submit(vel_server *s, vel_connection *c) {
     burst_state *b = &c->burst;
     vel_job *burst = b->paused ? b->paused : b->next;
-    if (!burst || b->running || output_backlog(&c->out) >= OUT_MAX) return;
+    if (!burst || b->running || output_is_backlogged(&c->out, OUT_MAX)) return;
     if (b->paused) b->paused = NULL;
     else *b = (burst_state){0};
     b->running = true;

@@ -231,7 +231,7 @@ static void dispatch_message(vel_server *s, vel_connection *c, const vel_message
 
 static bool accepts_requests(const vel_connection *c) {
     return (c->stage == STAGE_NEW || c->stage == STAGE_OPEN) && c->open < OPEN_JOBS_MAX &&
-           output_backlog(&c->out) < OUT_MAX && c->burst.bytes < BURST_MAX;
+           !output_is_backlogged(&c->out, OUT_MAX) && c->burst.bytes < BURST_MAX;
 }
 
 /* Process the messages in `bytes`. Returns the number of bytes consumed. */
@@ -384,8 +384,7 @@ void connection_reply(vel_server *s, vel_connection *c, vel_job *job) {
     if (job->fault) {
         refuse(s, c, REFUSE_WRONG, job->request, job->fault);
     } else if (job->kind) {
-        vel_status status =
-            frame_put(&c->out.frames, job->request, job->kind, job->reply.data, job->reply.size);
+        vel_status status = output_put(&c->out, job->request, job->kind, &job->reply);
         if (status) refuse(s, c, REFUSE_FULL, job->request, "the reply is too large");
     }
     if (job->arrival) handshake_continue(s, c, job);
