@@ -83,6 +83,27 @@ def test_a_daemon_thread_does_not_claim_the_job_that_the_exit_has_released():
         assert (output, job.state, job.attempts) == ("[None]\n", "ready", 1)
 
 
+POLLING_DAEMON = """
+import sys, threading, velocity
+job = (queue := velocity.open(sys.argv[1], share=True).queue("jobs", lease=3600)).claim()
+def poll():
+    while not (taken := queue.claim()):
+        pass
+    threading.Event().wait()
+threading.Thread(target=poll, daemon=True).start()
+"""
+
+
+def test_nor_does_a_daemon_thread_that_polls_an_embedded_queue(tmp_path):
+    with velocity.open(tmp_path) as db:
+        id = db.queue("jobs").put(1)
+    command = [sys.executable, "-c", POLLING_DAEMON, tmp_path]
+    subprocess.run(command, env=environment_for(sys.executable), timeout=DEADLINE, check=True)
+    with velocity.open(tmp_path) as db:
+        job = db.queue("jobs").get(id)
+        assert (job.state, job.attempts) == ("ready", 1)
+
+
 HOLDERS = """
 import asyncio, os, signal, sys, threading, velocity, velocity.aio
 def handler(job):

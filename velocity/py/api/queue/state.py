@@ -77,13 +77,14 @@ class QueueState(QueueStateBase):
 
     jobs: Collection
     _store: JobStore | None
-    _renewer: Renewer | None
+    _renewal: Renewal | None
+    _renewer: Renewer | None  # while it runs. The core claims only with one
     _stop_renewal: weakref.finalize[..., QueueState] | None = None
 
     def _reset(self) -> None:
         if self._stop_renewal is not None:
             self._stop_renewal.detach()
-        self._store = self._renewer = self._stop_renewal = None
+        self._store = self._renewal = self._renewer = self._stop_renewal = None
         self._is_prepared = False
         self.token_range = 0  # by which a supervisor recognizes the claims of this process
         self._enabled: set[bool] = set()  # the arguments `keys` of require_rules so far
@@ -117,17 +118,18 @@ class QueueState(QueueStateBase):
         self.prepare_renewals()
         with self._lock:
             self._check_open()
-            if self._renewer is None:
-                renewal = Renewal(store)
+            if self._renewal is None:
+                self._renewal = renewal = Renewal(store)
                 self._stop_renewal = weakref.finalize(self, renewal.stop)
                 self._stop_renewal.atexit = False
                 self._renewer = renewal.renewer
                 release_at_exit(self)
-            return self._renewer
+            return self._renewal.renewer
 
     def release_leases(self) -> None:
         """Stop the renewals, and give up their leases."""
         detect_fork()
+        self._renewer = None
         if self._stop_renewal is not None and (pending := self._stop_renewal.detach()):
             pending[1]()  # the finalizer itself does nothing once the interpreter exits
 
@@ -155,7 +157,7 @@ class QueueState(QueueStateBase):
         detect_fork()
         with self._lock:
             self._closed, store = error, self._store
-            self._store = self._renewer = None
+            self._store = self._renewal = self._renewer = None
         for limits in self._waits.copy():
             limits.cancel()
         self.release_leases()
