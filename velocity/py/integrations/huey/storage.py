@@ -42,6 +42,7 @@ PRIORITY_SCALE = 1000  # Huey's priorities are floats, and the queue's are integ
 PRIORITY_MAX = 2**63 - 1
 DELAY_MAX = 10**9  # seconds. A task that is due later is scheduled again
 PERIODIC_TTL = 3600  # seconds for which a periodic task's minute is remembered
+FLUSH_BATCH = 1000  # dead jobs that one write removes
 WAIT_SLICE = 3600  # seconds
 
 
@@ -327,7 +328,7 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
 
     def flush_dlq(self) -> None:
         """Remove the dead tasks."""
-        current_jobs(self.queue).delete_where(DEAD)
+        current_jobs(self.queue).delete_where(DEAD, batch_size=FLUSH_BATCH)
 
     # --- results and other values ---
 
