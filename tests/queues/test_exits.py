@@ -98,7 +98,9 @@ def test_nor_does_a_daemon_thread_that_polls_an_embedded_queue(tmp_path):
     with velocity.open(tmp_path) as db:
         id = db.queue("jobs").put(1)
     command = [sys.executable, "-c", POLLING_DAEMON, tmp_path]
-    subprocess.run(command, env=environment_for(sys.executable), timeout=DEADLINE, check=True)
+    # The interpreter leaks the state of daemon threads.
+    env = environment_for(sys.executable) | {"ASAN_OPTIONS": "detect_leaks=0"}
+    subprocess.run(command, env=env, timeout=DEADLINE, check=True)
     with velocity.open(tmp_path) as db:
         job = db.queue("jobs").get(id)
         assert (job.state, job.attempts) == ("ready", 1)
