@@ -109,8 +109,9 @@ def test_a_request_that_overlaps_the_revocation_receives_no_later_change(served,
     jobs = connect()["jobs"]
     request.addfinalizer(partial(sys.setswitchinterval, sys.getswitchinterval()))
     sys.setswitchinterval(1e-6)  # so that a revocation can follow the request's authorization
-    with ThreadPoolExecutor(1) as thread:
-        for number in range(1000):
+    # Another watch makes each write wake the revoked request, which would wait for its deadline.
+    with ThreadPoolExecutor(1) as thread, db["jobs"].watch():
+        for number in 3 * list(range(1000)):
             velocity.set_access(db, grants("read-only"))
             with jobs.watch() as watch:
                 waiting = thread.submit(watch.next, DEADLINE)
