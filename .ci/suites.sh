@@ -112,6 +112,9 @@ stage_mongodb_shared() {
 
 stage_asan() {
     run tools/with-chromium.sh tools/test-build.sh asan -q --modes=some "${core_tests[@]}" "$(sample 8)"
+    # Readers of a collection that is emptied and refilled. Most of these cases are slow.
+    run tools/test-build.sh asan -q tests/conditions/test_constant_total.py -k "emptied and not strong"
+    run tools/test-build.sh asan -q tests/stress/test_snapshot_model.py tests/property/test_column_cache.py -k "not 400"
 }
 
 stage_tsan() {

@@ -1,10 +1,21 @@
-"""In a busy database, every reading method returns the same total during transfers."""
+"""In a busy database, every reading method returns a total that existed."""
 
 from __future__ import annotations
 
 import pytest
 
-from support.bank import LIVE, OF_DATABASE, QUERIES, READING_METHODS, STREAMS, WITHOUT_TOTAL, Bank
+from support.bank import (
+    IDS,
+    LIVE,
+    OF_DATABASE,
+    OPENING,
+    QUERIES,
+    READING_METHODS,
+    STREAMS,
+    TOTAL,
+    WITHOUT_TOTAL,
+    Bank,
+)
 from support.conditions import assert_imposed, pairs
 
 ONE_CALL = OF_DATABASE | QUERIES | STREAMS
@@ -31,3 +42,31 @@ def test_all_calls_in_a_snapshot_read_one_state(db):
     bank = Bank(db._layer._other)
     with db.snapshot() as snapshot:
         bank.check(LIVE | QUERIES | STREAMS, snapshot._target, transfers=0)
+
+
+@when_busy
+def test_each_call_reads_all_or_nothing_of_a_collection_that_is_emptied_and_refilled(db):
+    def live(db):
+        accounts = db["accounts"]
+        found = [*accounts.scan(), *accounts.values(), *map(accounts.get, IDS[:20])]
+        assert {each["balance"] for each in found if each is not None} <= {OPENING}
+        assert set(accounts) <= set(IDS[::2])
+        return 0
+
+    reads = QUERIES | STREAMS | {"query": OF_DATABASE["query"], "scan": live}
+    Bank(db._layer._other).check_while_emptied(reads, db)
+
+
+@when_busy
+@pytest.mark.slow
+def test_a_snapshot_keeps_a_collection_that_is_emptied_and_refilled(db):
+    """The cached columns of an empty collection were once resized to nothing, and freed twice."""
+    bank = Bank(db._layer._other)
+    for turn, (name, read) in enumerate((LIVE | QUERIES | STREAMS).items()):
+        with db.snapshot() as full:
+            bank.empty(turn)
+            with db.snapshot() as empty:
+                for _ in range(3):  # a repeated read caches its columns
+                    assert (read(full._target), read(db)) == (TOTAL, 0), name
+                bank.refill()
+                assert (read(empty._target), read(db)) == (0, TOTAL), name

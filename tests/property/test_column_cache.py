@@ -1,9 +1,10 @@
 """Columns agree with the documents before, while and after they are cached, and after writes,
-deletes, expiry and growth."""
+deletes, expiry, growth, and emptying."""
 
 from __future__ import annotations
 
 from collections import Counter
+from copy import copy
 from datetime import timezone
 from random import Random
 
@@ -60,6 +61,17 @@ class Model:
         for id in ids:
             del self.documents[id]
         eventually(lambda: not any(id in self.collection for id in ids))
+
+    def empty_and_refill(self, db) -> None:
+        """Read the earlier state while the collection has no documents to cache."""
+        with db.snapshot() as snapshot:
+            earlier = copy(self)
+            earlier.collection = snapshot[self.collection.name]
+            self.collection.clear()
+            self.documents = {}
+            for model in earlier, earlier, self:
+                model.check()
+        self.put(range(COUNT))
 
     def change(self) -> None:
         chance = self.random.choice(["write", "delete", "expire", "grow"])
@@ -121,4 +133,6 @@ def test_cached_columns_agree_with_the_documents(seed):
         for _ in range(4):
             model.change()
             model.check()
+        model.empty_and_refill(db)
+        model.check()
     # A debug build compares rows and documents again when the database closes.

@@ -43,6 +43,16 @@ class Bank:
             balances[target] += amount
         self._write(dict.fromkeys([closed, *changed, self._moving]))
 
+    def empty(self, turn=0):
+        """Delete all accounts atomically, by id or by filter in turn."""
+        if turn % 2:
+            self._db["accounts"].delete_many(IDS)
+        else:
+            self._db["accounts"].delete_where(INDEXED)
+
+    def refill(self):
+        self._write(self._balances)
+
     def _write(self, ids):
         self._db.batch([self._operation(name, id) for name in NAMES for id in ids])
 
@@ -62,10 +72,18 @@ class Bank:
                 for _ in repeat_until(lambda end=end: len(done) >= end):
                     assert read(source) == TOTAL, name
 
+    def check_while_emptied(self, reads, source, rounds=3):
+        """Repeat each read while the accounts are deleted and written again this many times."""
+        with repeating(lambda turn: (self.empty(turn), self.refill())) as done:
+            for name, read in reads.items():
+                end = len(done) + rounds
+                for _ in repeat_until(lambda end=end: len(done) >= end):
+                    assert read(source) in (0, TOTAL), name
+
 
 def total(documents):
     balances = [each["balance"] for each in documents if each is not None]
-    assert len(balances) == COUNT
+    assert len(balances) in (0, COUNT)
     return sum(balances)
 
 
@@ -108,9 +126,10 @@ QUERIES = of_accounts(
         "count indexed": lambda c: c.count(INDEXED) * OPENING,
         "find": lambda c: total(c.find()),
         "find indexed": lambda c: total(c.find(INDEXED, sort="balance")),
-        "find_one": lambda c: c.find_one({"total": {"$gt": 0}})["total"],
+        "find_one": lambda c: (c.find_one({"total": {"$gt": 0}}) or {"total": 0})["total"],
+        "find_one sorted": lambda c: (c.find_one(sort="-total") or {"total": 0})["total"],
         "distinct": lambda c: sum(int(line.split()[1]) for line in c.distinct("line")),
-        "aggregate": lambda c: c.aggregate(SUM)[0]["total"],
+        "aggregate": lambda c: sum(row["total"] for row in c.aggregate(SUM)),
         "aggregate joined": lambda c: joined(c.aggregate(JOIN)),
     }
 )
@@ -124,7 +143,7 @@ STREAMS = of_accounts(
         "column": needing("numpy", lambda c: c.column("balance").sum()),
         "column filtered": needing("numpy", lambda c: c.column("balance", INDEXED).sum()),
         "to_arrow": needing("pyarrow", lambda c: total(c.to_arrow().to_pylist())),
-        "to_pandas": needing("pandas", lambda c: c.to_pandas()["balance"].sum()),
+        "to_pandas": needing("pandas", lambda c: sum(c.to_pandas().get("balance", ()))),
     }
 )
 # These see one state only in a snapshot.

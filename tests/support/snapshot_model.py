@@ -95,7 +95,7 @@ class History:
         self.has_lists = False
         for fields in self.rng.sample(INDEXES, 4):
             self.collection.create_index(fields)
-        self.put(self.ids[::4] + self.ids[1::2])
+        self.fill()
 
     def fields(self):
         rng = self.rng
@@ -119,6 +119,22 @@ class History:
         self.collection.put_many(pairs, ttl=ttl)
         for pair in pairs:
             self.note(*pair)
+
+    def fill(self):
+        self.put(self.ids[::4] + self.ids[1::2])
+
+    def empty_and_refill(self):
+        """In between, the snapshots have documents and the live collection has none."""
+        self.collection.clear()
+        self.state.clear()
+        self.mortal.clear()
+        self.reader.refresh()
+        for _ in range(5):  # repeated queries cache their columns
+            self.check_snapshot(self.rng)
+        check_query(self.rng, self.reader["c"], self.state)
+        self.advance_cursors(50)
+        self.open_snapshot()
+        self.fill()
 
     def put_mortal(self):
         ids = self.some_ids()
@@ -197,7 +213,7 @@ class History:
     def run(self, steps):
         weights = {self.put: 6, self.delete: 3, self.update: 2, self.put_mortal: 1, self.load: 2}
         weights |= {self.toggle_lists: 1, self.expire: 1, self.toggle_index: 2, self.compact: 1}
-        weights |= {self.open_snapshot: 4, self.open_cursor: 2}
+        weights |= {self.open_snapshot: 4, self.open_cursor: 2, self.empty_and_refill: 1}
         self.open_snapshot()
         try:
             for step in self.rng.choices(list(weights), list(weights.values()), k=steps):

@@ -1,4 +1,4 @@
-"""busy: another client keeps writing, and makes large commits."""
+"""busy: another client keeps writing, and empties and refills a collection in large commits."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ REFUSALS = (velocity.NotFoundError, velocity.SchemaError, velocity.UniqueError)
 
 
 class Busy(WithOwnCollection):
-    """A large commit begins just before the test's call.
+    """Just before the test's call, the writer begins to empty its own collection and to refill it.
 
     In the collection that the test last used, the writer inserts and deletes a document in one
     batch. That changes the collection and its indexes, but no read may ever return the document.
@@ -74,6 +74,7 @@ class Busy(WithOwnCollection):
                 return
             if self._due.wait(PAUSE):
                 self._due.clear()
+                self._own.clear()
                 self._own.put_many(LARGE)
             self._own.put("small", {"n": n})
             with self._using, suppress(*REFUSALS):

@@ -142,6 +142,10 @@ class IndexMachine(RuleBasedStateMachine):
     def put_many(self, pairs):
         self.alike(lambda: self.collection.put_many(pairs), pairs)
 
+    @rule()
+    def clear(self):
+        self.alike(self.collection.clear, [(id, None) for id in self.documents])
+
     def apply(self, deleted, pairs):
         ops = [("delete", self.collection, id, None, None, None) for id in deleted]
         ops += [("put", self.collection, id, fields, None, None) for id, fields in pairs]

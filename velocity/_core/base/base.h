@@ -56,7 +56,7 @@ typedef enum VEL_NODISCARD {
     VEL_E_SCHEMA = -14,       /* a document does not conform to its collection's schema */
     VEL_E_READ_ONLY = -15,    /* a write to a database that was opened read-only */
     VEL_E_STOPPED = -16,      /* the call is cancelled or exceeds one of its limits (limits.h) */
-    VEL_E_REVOKED = -17       /* the snapshot was revoked: see what */
+    VEL_E_REVOKED = -17       /* the snapshot was revoked: `what` is the cause */
 } vel_status;
 
 /* Whether a call may wait for a lock or the disk. One that may not returns VEL_BUSY instead. */
@@ -241,6 +241,8 @@ VEL_INLINE void buffer_free(vel_buffer *b) {
     if (b->data != b->borrowed) buffer_free_array(b->data, b->capacity);
     *b = (vel_buffer){0};
 }
+/* Free the spare capacity of a buffer that is not borrowed, if possible. */
+void buffer_shrink(vel_buffer *b);
 /* Return a range of a buffer to the system, unless the pool could reuse its pages. The range's
  * contents are undefined afterwards. */
 void buffer_discard(vel_buffer *b, size_t from, size_t to);
@@ -249,21 +251,29 @@ void buffers_enable_pool(void);
 /* Free the pooled arrays that have not been used since the last call. */
 void buffers_trim(void);
 
-/* realloc for an array of `used` bytes that grows. realloc may hold two copies for a moment. If the
- * container has no memory for that, the array is moved piece by piece. */
-void *array_resize(void *array, size_t used, size_t size);
-/* Double a malloc'ed array until it can hold `needed` items of `size` bytes. *capacity is in items;
- * if it is 0, growth starts at `least`. Returns the array, or NULL if out of memory. */
-void *array_grow(void *array, size_t needed, size_t *capacity, size_t least, size_t size)
-    __attribute__((cold, noinline));
+/* The core's only caller of realloc. Resize a malloc'ed array, or NULL, to `count` items of `size`
+ * bytes, of which the first `used` must be kept. `count` may be 0. Returns NULL only if out of
+ * memory, and then leaves the array intact. If the container has no memory for the two copies that
+ * realloc may hold, the array is moved piece by piece. */
+VEL_NODISCARD void *array_realloc(void *array, size_t used, size_t count, size_t size);
+/* array_realloc of the lvalue `array`. VEL_OK, or VEL_E_NOMEM with nothing changed. */
+#define array_resize(array, used, count) __extension__ ({                                          \
+        void *resized_ = array_realloc((array), (used), (count), sizeof *(array));                 \
+        if (resized_) (array) = resized_;                                                          \
+        (vel_status)(resized_ ? VEL_OK : VEL_E_NOMEM);                                             \
+    })
+/* Double an array until it can hold `needed` items of `size` bytes. *capacity is in items; if it is
+ * 0, growth starts at `least`. Returns as array_realloc does, and NULL beyond `most` items. */
+void *array_grow(void *array, size_t needed, size_t *capacity, size_t least, size_t most,
+                 size_t size) __attribute__((cold, noinline));
 /* Reserve capacity for `more` items after the first `count`. `array` and `capacity` (of any
  * unsigned type) are lvalues, updated on growth. VEL_OK, or VEL_E_NOMEM with nothing changed. */
 #define array_reserve(array, count, capacity, more, least) __extension__ ({                        \
         vel_status reserved_ = VEL_OK;                                                             \
         if (vel_unlikely((capacity) - (count) < (more))) {                                         \
             size_t has_ = (capacity);                                                              \
-            void *grown_ =                                                                         \
-                array_grow((array), (size_t)(count) + (more), &has_, (least), sizeof *(array));    \
+            void *grown_ = array_grow((array), (size_t)(count) + (more), &has_, (least),           \
+                                      (__typeof__(capacity))-1, sizeof *(array));                  \
             if (grown_) (array) = grown_;                                                          \
             else reserved_ = VEL_E_NOMEM;                                                          \
             (capacity) = (__typeof__(capacity))has_;                                               \

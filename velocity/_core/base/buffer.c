@@ -51,13 +51,16 @@ static void end_allocation(size_t size) {
     if (size >= PRESSURE_MIN) pressure_release(PRESSURE_STEP);
 }
 
-void *array_resize(void *old, size_t used, size_t size) {
+void *array_realloc(void *old, size_t used, size_t count, size_t size) {
+    if (count > SIZE_MAX / 2 / size) return NULL;
+    size_t bytes = count ? count * size : 1;  /* realloc to 0 bytes is undefined, and may free */
+    used = used < count ? used * size : 0;    /* shrinking makes no copy */
     if (may_copy(used)) {
-        void *resized = realloc(old, size);
+        void *resized = realloc(old, bytes);
         end_allocation(used);
         return resized;
     }
-    uint8_t *from = old, *to = malloc(size);
+    uint8_t *from = old, *to = malloc(bytes);
     if (!to) return NULL;
     for (size_t at = 0, step; at < used; at += step) {
         step = used - at < MOVE_STEP ? used - at : MOVE_STEP;
@@ -135,7 +138,8 @@ vel_status buffer_grow(vel_buffer *b, size_t more) {
         *b = (vel_buffer){.data = x.data, .size = size, .capacity = x.capacity};
         return VEL_OK;
     }
-    uint8_t *data = b->borrowed ? malloc(capacity) : array_resize(b->data, b->capacity, capacity);
+    uint8_t *data =
+        b->borrowed ? malloc(capacity) : array_realloc(b->data, b->capacity, capacity, 1);
     if (!data) return VEL_E_NOMEM;
     if (b->borrowed) memcpy(data, b->borrowed, b->size);
     b->borrowed = NULL;
@@ -153,11 +157,15 @@ vel_status buffer_copy(vel_buffer *b, const void *data, size_t size) {
     return VEL_OK;
 }
 
-void *array_grow(void *array, size_t needed, size_t *capacity, size_t least, size_t size) {
-    size_t new_capacity = *capacity ? *capacity : least;
-    while (new_capacity < needed) new_capacity *= 2;
-    if (new_capacity > SIZE_MAX / 2 / size) return NULL;
-    void *grown = array_resize(array, *capacity * size, new_capacity * size);
-    if (grown) *capacity = new_capacity;
+void buffer_shrink(vel_buffer *b) {
+    if (!array_resize(b->data, b->size, b->size)) b->capacity = b->size;
+}
+
+void *array_grow(void *array, size_t needed, size_t *capacity, size_t least, size_t most,
+                 size_t size) {
+    size_t count = *capacity ? *capacity : least;
+    while (count < needed && count <= most / 2) count *= 2;
+    void *grown = count < needed ? NULL : array_realloc(array, *capacity, count, size);
+    if (grown) *capacity = count;
     return grown;
 }

@@ -57,9 +57,7 @@ static void array_to_bitmap(const chunk *c, uint64_t *bitmap) {
 static vel_status grow(chunk *c) {
     if (c->capacity < ARRAY_MAX) {
         uint32_t capacity = c->capacity ? 2 * c->capacity : ARRAY_MIN;
-        uint16_t *array = realloc(c->array, capacity * sizeof *array);
-        if (!array) return VEL_E_NOMEM;
-        c->array = array;
+        if (array_resize(c->array, c->count, capacity)) return VEL_E_NOMEM;
         c->capacity = capacity;
         return VEL_OK;
     }

@@ -47,25 +47,16 @@ uint64_t column_cache_memory(const vel_collection *c, size_t capacity) {
     return memory;
 }
 
-/* realloc that, on failure, returns the original array and sets *failed. */
-static void *resized(void *array, size_t size, bool *failed) {
-    void *moved = realloc(array, size);
-    *failed |= !moved;
-    return moved ? moved : array;
-}
-
 vel_status column_cache_reserve(vel_engine *e, vel_collection *c, size_t capacity) {
     column_cache *x = c->columns;
-    bool failed = false;
     if (!column_cache_charge(e, x, column_cache_memory(c, capacity))) return VEL_E_MEMORY_LIMIT;
-    x->tags = resized(x->tags, capacity * sizeof *x->tags, &failed);
+    if (array_resize(x->tags, x->rows, capacity)) return VEL_E_NOMEM;
     for (uint32_t i = 0; i < x->count; i++) {
         cached_column *column = &x->columns[i];
-        if (!column->populated) continue;
-        column->types = resized(column->types, capacity, &failed);
-        column->values = resized(column->values, capacity * sizeof *column->values, &failed);
+        if (column->populated && (array_resize(column->types, x->rows, capacity) ||
+                                  array_resize(column->values, x->rows, capacity)))
+            return VEL_E_NOMEM;
     }
-    if (failed) return VEL_E_NOMEM;
     x->capacity = capacity;
     return VEL_OK;
 }

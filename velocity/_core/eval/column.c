@@ -96,10 +96,9 @@ vel_status columns_open(vel_columns *x, const uint8_t *dotted, size_t size) {
 
 static vel_status grow_positions(vel_columns *x, uint32_t names) {
     if (x->position_count > names) return VEL_OK;
-    uint32_t *positions = realloc(x->positions, (names + 1) * sizeof *positions);
-    if (!positions) return VEL_E_NOMEM;
-    memset(positions + x->position_count, 0, (names + 1 - x->position_count) * sizeof *positions);
-    x->positions = positions;
+    if (array_resize(x->positions, x->position_count, names + 1)) return VEL_E_NOMEM;
+    memset(x->positions + x->position_count, 0,
+           (names + 1 - x->position_count) * sizeof *x->positions);
     x->position_count = names + 1;
     return VEL_OK;
 }

@@ -29,9 +29,7 @@ static uint32_t *slot_of(const column_codes *x, const uint8_t *value, size_t siz
 
 static vel_status codes_grow(column_codes *x) {
     uint32_t count = x->slots ? 2 * (x->mask + 1) : SLOTS_MIN;
-    uint32_t *starts = realloc(x->starts, count / 2 * sizeof *starts);
-    if (!starts) return VEL_E_NOMEM;
-    x->starts = starts;
+    if (array_resize(x->starts, x->slots ? x->count + 1 : 0, count / 2)) return VEL_E_NOMEM;
     uint32_t *slots = calloc(count, sizeof *slots);
     if (!slots) return VEL_E_NOMEM;
     free(x->slots);

@@ -60,11 +60,8 @@ static vel_status start_group(vel_group *g, uint32_t group, const vel_vector *ke
     if (group == g->capacity) {
         uint32_t capacity = g->capacity;
         if (array_reserve(g->ids, group, capacity, 1, 16)) return VEL_E_NOMEM;
-        size_t count = (size_t)capacity * g->field_count + 1, used = (size_t)group * g->field_count;
-        group_state *states =
-            array_resize(g->states, used * sizeof *states, count * sizeof *states);
-        if (!states) return VEL_E_NOMEM;
-        g->states = states;
+        size_t count = (size_t)capacity * g->field_count, used = (size_t)group * g->field_count;
+        if (array_resize(g->states, used, count)) return VEL_E_NOMEM;
         g->capacity = capacity;
     }
     memset(g->states + (size_t)group * g->field_count, 0, g->field_count * sizeof *g->states);

@@ -62,17 +62,14 @@ static vel_status grow(key_table *t) {
     if (t->mask >= UINT32_MAX / 2) return VEL_E_TOO_LARGE;
     uint32_t count = t->slots ? 2 * (t->mask + 1) : SLOTS_MIN;
     if (limits_fit(0, count * sizeof *t->slots)) return VEL_E_STOPPED;
-    key_entry *entries =
-        array_resize(t->entries, t->count * sizeof *entries, count / SPARSITY * sizeof *entries);
-    if (!entries) return VEL_E_NOMEM;
-    t->entries = entries;
+    if (array_resize(t->entries, t->count, count / SPARSITY)) return VEL_E_NOMEM;
     uint32_t *slots = calloc(count, sizeof *slots);
     if (!slots) return VEL_E_NOMEM;
     free(t->slots);
     t->slots = slots;
     t->mask = count - 1;
     for (uint32_t i = 0; i < t->count; i++) {
-        uint32_t at = entries[i].hash & t->mask;
+        uint32_t at = t->entries[i].hash & t->mask;
         while (slots[at]) at = (at + 1) & t->mask;
         slots[at] = i + 1;
     }

@@ -84,7 +84,8 @@ vel_status index_new(vel_collection *c, const index_definition *d, vel_index **o
 /* Requires: commit_lock and lookup_lock. */
 static vel_status list_add(vel_collection *c, vel_index *ix) {
     uint32_t count = c->indexes ? c->indexes->count : 0;
-    index_list *list = realloc(c->indexes, sizeof *list + (count + 1) * sizeof list->at[0]);
+    size_t used = count ? sizeof(index_list) + count * sizeof ix : 0;
+    index_list *list = array_realloc(c->indexes, used, sizeof *list + (count + 1) * sizeof ix, 1);
     if (!list) return VEL_E_NOMEM;
     if (count) free(list->fields);
     list->fields = NULL;

@@ -49,8 +49,9 @@ static vel_status add_keys(packer *k, run_cursor *c, uint64_t end, const uint32_
 }
 
 static vel_status append_blocks(packer *k) {
-    uint64_t bytes = sizeof(packed_run) + k->p->count * sizeof(uint64_t) + k->blocks.size;
-    packed_run *p = realloc(k->p, bytes);
+    uint64_t used = sizeof(packed_run) + k->p->count * sizeof(uint64_t);
+    uint64_t bytes = used + k->blocks.size;
+    packed_run *p = array_realloc(k->p, used, bytes, 1);
     if (!p) return VEL_E_NOMEM;
     k->p = p;
     p->bytes = bytes;

@@ -360,12 +360,10 @@ static uint32_t position_of(const vel_manifest *m, uint32_t id) {
 static void apply_collection(reader *r, vel_manifest *m, manifest_collection *c) {
     uint32_t i = position_of(m, c->id);
     if (i == m->collection_count) {
-        manifest_collection *more = realloc(m->collections, (i + (size_t)1) * sizeof *more);
-        if (!more) {
+        if (array_resize(m->collections, i, i + (size_t)1)) {
             reader_fail(r, VEL_E_NOMEM, "out of memory while reading the manifest");
             return;
         }
-        m->collections = more;
         m->collection_count++;
     } else if (m->collections[i].id == c->id) {
         manifest_free_collection(&m->collections[i]);

@@ -124,7 +124,7 @@ int poller_wait(vel_poller *p, int64_t ns, poller_event out[POLLER_EVENTS]) {
 
 vel_poller *poller_open(void) {
     vel_poller *p = calloc(1, sizeof *p);
-    struct pollfd *fds = malloc(sizeof *fds);
+    struct pollfd *fds = malloc(ENTRIES_MAX * sizeof *fds);  /* unused pages cost nothing */
     if (p && fds && open_pipe(p)) {
         p->fds = fds;
         p->fds[0] = (struct pollfd){.fd = p->wake[0], .events = POLLIN};
@@ -155,15 +155,7 @@ bool poller_watch(vel_poller *p, int fd, uint32_t key, uint32_t what, bool added
         errno = EMFILE;
         return false;
     }
-    if (key + 2 > p->count) {
-        struct pollfd *fds = realloc(p->fds, (key + 2) * sizeof *fds);
-        if (!fds) {
-            errno = ENOMEM;
-            return false;
-        }
-        p->fds = fds;
-        while (p->count < key + 2) p->fds[p->count++].fd = -1;
-    }
+    while (p->count < key + 2) p->fds[p->count++].fd = -1;
     short events = (short)((what & POLLER_READ ? POLLIN : 0) | (what & POLLER_WRITE ? POLLOUT : 0));
     if (what & POLLER_ENDED || !what) events |= HUNG_UP;  /* macOS ignores an entry without any */
     p->fds[key + 1] = (struct pollfd){.fd = fd, .events = events};

@@ -24,10 +24,8 @@ void memory_marks_free(memory_marks *m) {
 static vel_status grow_bits(memory_marks *m, vel_ref ref) {
     size_t words = (ref >> SLAB_REF_REGION_SHIFT << SLAB_REF_REGION_SHIFT) / 64 +
                    ((size_t)1 << SLAB_REF_REGION_SHIFT) / 64;
-    uint64_t *bits = realloc(m->bits, words * sizeof *bits);
-    if (!bits) return VEL_E_NOMEM;
-    memset(bits + m->words, 0, (words - m->words) * sizeof *bits);
-    m->bits = bits;
+    if (array_resize(m->bits, m->words, words)) return VEL_E_NOMEM;
+    memset(m->bits + m->words, 0, (words - m->words) * sizeof *m->bits);
     m->words = words;
     return VEL_OK;
 }

@@ -71,10 +71,8 @@ static vel_status reserve_field(vel_schema *s, uint32_t number) {
         return VEL_E_NOMEM;
     if (number < s->number_count) return VEL_OK;
     uint32_t count = number + 1;
-    schema_slot *by_number = realloc(s->by_number, count * sizeof *by_number);
-    if (!by_number) return VEL_E_NOMEM;
-    memset(by_number + s->number_count, 0, (count - s->number_count) * sizeof *by_number);
-    s->by_number = by_number;
+    if (array_resize(s->by_number, s->number_count, count)) return VEL_E_NOMEM;
+    memset(s->by_number + s->number_count, 0, (count - s->number_count) * sizeof *s->by_number);
     s->number_count = count;
     return VEL_OK;
 }

@@ -3,7 +3,6 @@
 
 from cpython.buffer cimport PyBuffer_FillInfo
 from cpython.bytes cimport PyBytes_FromStringAndSize
-from libc.stdlib cimport realloc
 
 from velocity._core.errors import QueryError
 
@@ -74,10 +73,8 @@ cdef class ColumnBytes:
 cdef ColumnBytes take_buffer(vel_buffer *b):
     """Shrink a buffer to its size and transfer its ownership to a Python object."""
     cdef ColumnBytes taken = ColumnBytes.__new__(ColumnBytes)
-    cdef void *data = realloc(b.data, b.size) if b.size else NULL
+    buffer_shrink(b)
     taken.b = b[0]
-    if data != NULL:
-        taken.b.data, taken.b.capacity = <uint8_t *>data, b.size
     memset(b, 0, sizeof(b[0]))
     return taken
 
