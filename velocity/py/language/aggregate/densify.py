@@ -147,9 +147,8 @@ class _Densify:
             if value is not MISSING:
                 common = with_value(common, path, value)
         number, at = 0, 0
-        while True:
+        while (value := self._steps.at(start, number)) is not None:  # the calendar has an end
             check()
-            value = self._steps.at(start, number)
             expected = comparable(value)
             while at < len(part) and present[at] <= expected:
                 yield rows[part[at][1]], False

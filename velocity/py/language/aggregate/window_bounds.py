@@ -92,19 +92,21 @@ def _by_value(
     if ordered and ordered[0] > ordered[-1]:
         context.fail("sortBy must be ascending")
 
-    def moved(value: Any, bound: Any) -> Any:
+    def position(bisect: Callable[[list[Any], Any], int], value: Any, bound: Any) -> int:
         if unit is None:
-            return comparable(plus(context.location, value, bound))
-        return comparable(shifted(context.location, value, unit, int(bound), timezone.utc))
+            moved = plus(context.location, value, bound)
+        elif (moved := shifted(context.location, value, unit, int(bound), timezone.utc)) is None:
+            return len(ordered) if bound > 0 else 0
+        return bisect(ordered, comparable(moved))
 
     low, high = bounds
     for at, value in enumerate(values):
         start = 0 if low == "unbounded" else at
         end = len(values) if high == "unbounded" else at + 1
         if low not in _KEYWORDS:
-            start = bisect_left(ordered, moved(value, low))
+            start = position(bisect_left, value, low)
         if high not in _KEYWORDS:
-            end = bisect_right(ordered, moved(value, high))
+            end = position(bisect_right, value, high)
         yield start, max(start, end)
 
 

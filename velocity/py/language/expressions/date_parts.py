@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from velocity.py.language.expressions.compiler import Compiler
 
 _UTC = zone_of("", UTC)
+_DAYS_IN_400_YEARS = 146_097
 _PART_MAX = 1 << 15  # $dateFromParts rejects parts of this magnitude
 
 
@@ -117,15 +118,18 @@ def date_from_parts(
             f"date parts other than second and millisecond must be from {1 - _PART_MAX} "
             f"to {_PART_MAX - 1}",
         )
+    years, months = divmod(numbers[1] - 1, 12) if isoWeekYear is MISSING else (0, 0)
+    # The calendar repeats every 400 years. Only the result has to be in the years 1 to 9999.
+    cycles, in_cycle = divmod(numbers[0] + years - 1, 400)
+    days = cycles * _DAYS_IN_400_YEARS + numbers[2] - 1
+    if isoWeekYear is MISSING:
+        start = datetime(in_cycle + 1, months + 1, 1)
+    else:
+        start = datetime.fromisocalendar(in_cycle + 1, 1, 1)
+        days += 7 * (numbers[1] - 1)
+    hours, minutes, seconds, milliseconds = numbers[3:]
     try:
-        if isoWeekYear is MISSING:
-            years, months = divmod(numbers[1] - 1, 12)
-            start = datetime(numbers[0] + years, months + 1, 1) + timedelta(days=numbers[2] - 1)
-        else:
-            start = datetime.fromisocalendar(numbers[0], 1, 1)
-            start += timedelta(weeks=numbers[1] - 1, days=numbers[2] - 1)
-        hours, minutes, seconds, milliseconds = numbers[3:]
-        start += timedelta(hours=hours, minutes=minutes, seconds=seconds, milliseconds=milliseconds)
-    except (ValueError, OverflowError):
+        start += timedelta(days, seconds, 0, milliseconds, minutes, hours)
+    except OverflowError:
         fail(location, "the resulting datetime is outside the years 1 to 9999")
     return instant_of(location, start, zone_of(location, timezone))

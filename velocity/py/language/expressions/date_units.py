@@ -4,6 +4,7 @@ millisecond`.
 
 from __future__ import annotations
 
+from calendar import monthrange
 from datetime import date as Date
 from datetime import datetime, timedelta, timezone, tzinfo
 from typing import Any
@@ -155,23 +156,25 @@ def date_diff(
 
 
 def shifted(location: str, moment: Any, unit: str, amount: int, zone: tzinfo) -> Any:
-    """Add `amount` units to a datetime. Days and longer units preserve the wall-clock time."""
+    """Add `amount` units to a datetime. Days and longer units preserve the wall-clock time.
+
+    Returns None if the result is outside the years 1 to 9999.
+    """
     if is_naive(moment):
-        in_utc = moment_in(location, moment, zone)
-        return _like(moment, unit, shifted(location, in_utc, unit, amount, zone))
+        result = shifted(location, moment_in(location, moment, zone), unit, amount, zone)
+        return result and _like(moment, unit, result)
     try:
         if unit in _FIXED_UNITS:
-            return _utc(moment + _FIXED_UNITS[unit] * amount)
+            return _utc(moment) + _FIXED_UNITS[unit] * amount
         clock = moment_in(location, moment, zone).replace(tzinfo=None)
         fold = int(amount < 0) if amount else clock.fold  # the nearer time, if ambiguous
         if unit in _DAYS:
             return instant_of(location, clock + timedelta(days=_DAYS[unit] * amount), zone, fold)
-        months = clock.year * 12 + clock.month - 1 + _MONTHS[unit] * amount
-        last = datetime((months + 1) // 12, (months + 1) % 12 + 1, 1) - timedelta(days=1)
-        day = min(clock.day, last.day)
-        return instant_of(location, clock.replace(months // 12, months % 12 + 1, day), zone, fold)
+        year, month = divmod(clock.year * 12 + clock.month - 1 + _MONTHS[unit] * amount, 12)
+        day = min(clock.day, monthrange(year, month + 1)[1])
+        return instant_of(location, clock.replace(year, month + 1, day), zone, fold)
     except (OverflowError, ValueError):
-        fail(location, "the resulting datetime is outside the years 1 to 9999")
+        return None
 
 
 def _moved(location: str, date: Any, unit: Any, amount: Any, zone_name: Any, sign: int) -> Any:
@@ -183,7 +186,9 @@ def _moved(location: str, date: Any, unit: Any, amount: Any, zone_name: Any, sig
     if not is_integer(amount):
         fail(location, f"amount must be an integer, got {amount!r:.80}")
     moment_in(location, date, zone)
-    return shifted(location, date, unit, sign * amount, zone)
+    if (result := shifted(location, date, unit, sign * amount, zone)) is None:
+        fail(location, "the resulting datetime is outside the years 1 to 9999")
+    return result
 
 
 @operator("$dateAdd", named=True)
