@@ -96,16 +96,16 @@ def test_replacing_the_replica_revokes_it(cluster, db):
     assert list(db.snapshot()["strong"]) == ["a"]
 
 
-def test_an_export_outlasts_its_replica(cluster, db, tmp_path, caplog):
+def test_an_export_does_not_outlast_its_replica(cluster, db, tmp_path):
     os.mkfifo(pipe := tmp_path / "pipe")
     db["strong"].put_many((str(n), {"a": "x" * 9999}) for n in range(300))
     with ThreadPoolExecutor() as thread:
         export = thread.submit(db["strong"].export_file, pipe)
         with open(pipe) as lines:
-            first = next(lines)
+            next(lines)
             replace_replica(cluster)
-            assert [json.loads(line)["id"] for line in (first, *lines)] == list(db["strong"])
-        assert export.result(DEADLINE) == 301 and "live data" in caplog.text
+            assert len(list(lines)) < 300
+        assert isinstance(export.exception(DEADLINE), velocity.HistoryLostError)
 
 
 def test_it_does_not_fail_over(cluster):

@@ -4,7 +4,6 @@ Run by test_full_disk.py, with /mnt as the small file system.
 """
 
 import os
-from itertools import islice
 
 import pytest
 
@@ -22,10 +21,11 @@ with velocity.open("/mnt/data", storage_mode="persistent", cache_size=1) as db:
     jobs = db.create_collection("jobs")
     rewrite(jobs, 0)
     old, cursor = db.snapshot()["jobs"], jobs.cursor(batch_size=10)
-    found = list(islice(cursor, 1500))
+    cursor.fetchmany(1500)
     for turn in 1, 2, 3:
         rewrite(jobs, turn)
     with pytest.raises(velocity.HistoryLostError, match="disk is full"):
         old.get("j1")
-    assert sorted(each["n"] for each in [*found, *cursor]) == list(range(COUNT))
+    with pytest.raises(velocity.HistoryLostError, match="disk is full"):
+        list(cursor)
     assert db.stats().extra["snapshot_disk"] == 0

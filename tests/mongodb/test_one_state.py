@@ -245,13 +245,13 @@ def test_a_later_index_does_not_change_the_order_of_a_snapshot(db, items):
         assert [d.id for d in snapshot["items"].find(sort="o.x", offset=120, limit=5)] == wanted
 
 
-def test_a_cursor_keeps_its_state_while_indexes_change(db, caplog):
+def test_a_cursor_keeps_its_state_while_indexes_change(db):
     left, round = db["left"], advance(db)
     cursor = left.cursor({"n": {"$gte": 0}}, "n", batch_size=20)
     advance(db)
     left.drop_index(left.indexes[0].name)
     left.create_index("n")
-    assert is_round(rounds(cursor), round) and "live data" not in caplog.text
+    assert is_round(rounds(cursor), round)
 
 
 @pytest.mark.slow
@@ -401,7 +401,7 @@ def discard_history(db, admins):
 
 
 @pytest.mark.slow
-def test_after_the_history_window_a_snapshot_raises_and_cursors_continue(own, caplog):
+def test_after_the_history_window_snapshots_and_cursors_raise(own):
     db, _ = own
     nested = {"from": "right", "let": {"n": "$n"}, "as": "joined"}
     nested["pipeline"] = [{"$sample": {"size": 1}}, {"$set": {"n": "$$n"}}]
@@ -412,27 +412,24 @@ def test_after_the_history_window_a_snapshot_raises_and_cursors_continue(own, ca
         return plain + [left.aggregate_cursor(each, batch_size=20) for each in pipelines]
 
     old = db.snapshot()["left"]
-    explicit, implicit = cursors(old), cursors(db["left"])
+    opened = cursors(old) + cursors(db["left"])
     with before_each_read(lambda: len(sent) == 1 and discard_history(*own)) as sent:
         with pytest.raises(velocity.HistoryLostError):
             old.find(sort="n")
-    for cursor in explicit:
+    for cursor in opened:
         with pytest.raises(velocity.HistoryLostError):
             list(cursor)
     for read in (*SNAPSHOT_READS.values(), len):
         with pytest.raises(velocity.HistoryLostError, match="minSnapshotHistoryWindowInSeconds"):
             read(old)
-    for cursor in implicit:
-        assert [each["n"] for each in cursor] == list(range(SIZE))
-    assert caplog.text.count("continues on live data") == len(implicit)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["get_many", "join in the client", "to_arrow", "export"])
-def test_a_call_outlasts_the_history_window(own, name, caplog):
+def test_a_call_that_outlasts_the_history_window_raises(own, name):
     with before_each_read(lambda: len(sent) == 1 and discard_history(*own)) as sent:
-        assert len(READS[name](own[0]["left"])) in (len(MARKED), 2 * len(MARKED))
-    assert caplog.text.count("continues on live data") == 1
+        with pytest.raises(velocity.HistoryLostError):
+            READS[name](own[0]["left"])
 
 
 COMMITTING = {

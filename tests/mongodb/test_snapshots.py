@@ -1,4 +1,4 @@
-"""A query finds each document once while writes move its index entry, however long it takes."""
+"""A query finds each document once while writes move its index entry, or raises."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from support.mongodb import TIMEOUT, new_database, new_servers
 from support.waiting import eventually
 from velocity.py.mongodb.client.commands import Commands
 from velocity.py.mongodb.pipelines import plans
-from velocity.py.mongodb.reads import cursors, queries
+from velocity.py.mongodb.reads import queries
 
 COUNT, BATCH = 200, 10
 IDS = [f"{n:03}" for n in range(COUNT)]
@@ -128,48 +128,25 @@ def test_a_query_finds_each_document_once_while_its_entry_moves(db, other, name)
     assert len(cursors) == 1
 
 
-@pytest.mark.parametrize("stage", [{"$count": "n"}, {"$group": {"_id": None, "n": {"$sum": 1}}}])
-def test_a_summary_by_the_server_reads_a_snapshot_or_the_index_of_ids(db, monkeypatch, stage):
-    things, started, sent = filled(db)._pinned(), Commands.started, []
-
-    def record(self, event):
-        if event.command_name == "aggregate" and event.database_name != "admin":
-            sent.append((event.command["readConcern"]["level"], event.command.get("hint")))
-        started(self, event)
-
-    def summarize():
-        assert things.aggregate([{"$match": ALL}, stage])[0]["n"] == COUNT
-        if len(sent) == 1:
-            things._state.abandon(things.name)
-            raise cursors._ExpiredError("expired", "not-applied")
-
-    monkeypatch.setattr(Commands, "started", record)
-    cursors.repeating(summarize)
-    assert sent == [("snapshot", None), ("majority", "_id_")]
+@pytest.mark.slow
+@pytest.mark.parametrize("level", ["local", "strong"])
+@pytest.mark.parametrize("name", ["find", "count", "pipeline in the client", "distinct", "column"])
+def test_a_query_raises_when_its_snapshot_expires(forgetful, name, level):
+    with velocity.connect(forgetful, timeout=TIMEOUT) as db:
+        things = filled(db, level)
+        with (
+            in_each_cursor(lambda: outlast_snapshots(things)) as cursors,
+            pytest.raises(velocity.HistoryLostError),
+        ):
+            QUERIES[name](things)
+        assert len(cursors) == 1
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "name", ["find", "count", "sorted pipeline", "pipeline in the client", "distinct", "column"]
-)
-def test_a_query_outlasts_its_snapshot(forgetful, name):
+def test_the_search_of_a_write_outlasts_its_snapshot(forgetful):
     with velocity.connect(forgetful, timeout=TIMEOUT) as db:
         things = filled(db)
         move = mover(things)
         with in_each_cursor(lambda: (move(), outlast_snapshots(things))) as cursors:
-            assert QUERIES[name](things)
-        # A router fetches this small output of the shards at once, so that nothing expires.
-        is_buffered = name == "sorted pipeline" and db._backend.connection.is_sharded
-        assert len(cursors) == (1 if is_buffered else 2)
-
-
-@pytest.mark.slow
-def test_a_strong_query_fails_when_its_snapshot_expires(forgetful):
-    with velocity.connect(forgetful, timeout=TIMEOUT) as db:
-        things = filled(db, "strong")
-        with (
-            in_each_cursor(lambda: outlast_snapshots(things)) as cursors,
-            pytest.raises(velocity.UnavailableError),
-        ):
-            things.find(ALL)
-        assert len(cursors) == 1
+            assert things.update_where(INEXACT, {"$inc": {"updates": 1}}, batch_size=50) == COUNT
+        assert len(cursors) == 2 and things.count({"updates": 1}) == COUNT

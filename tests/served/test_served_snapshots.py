@@ -87,14 +87,16 @@ def test_it_does_not_continue_after_a_restart_of_the_server(address):
             assert snapshot.closed and total(client["accounts"].find()) == TOTAL
 
 
-def test_the_limit_applies_to_each_client_and_fails_no_export(client, address, caplog):
+def test_the_limit_applies_to_each_client_and_its_exports(client, address):
     with ExitStack() as held:
         for _ in range(snapshots.CLIENT_SNAPSHOTS_MAX):
             held.enter_context(client.snapshot())
         with pytest.raises(UnavailableError, match="this client has 100 open snapshots"):
             client.snapshot()
         assert count_open(client) == 100
-        assert exported(client["accounts"]) == TOTAL and "live data" in caplog.text
+        with pytest.raises(UnavailableError) as raised:
+            exported(client["accounts"])
+        assert raised.value.code == "snapshot_limit"
         with velocity.connect(address, timeout=DEADLINE) as other:
             other.snapshot().close()
     client.snapshot().close()
@@ -106,12 +108,13 @@ def test_the_server_has_a_limit(client, monkeypatch):
         client.snapshot()
 
 
-def test_a_server_without_the_feature_still_exports(owner, address, monkeypatch):
+def test_a_server_without_the_feature_has_no_state_to_export(owner, address, monkeypatch):
     monkeypatch.setattr(welcome, "OFFERED", tuple(set(OFFERED) - {SNAPSHOTS}))
     with velocity.connect(address, timeout=DEADLINE) as client:
         with pytest.raises(velocity.ConfigError, match="Upgrade the server"):
             client.snapshot()
-        assert exported(client["accounts"]) == TOTAL
+        with pytest.raises(velocity.ConfigError, match="Upgrade the server"):
+            exported(client["accounts"])
 
 
 def test_each_read_requires_the_current_role(address):
@@ -143,18 +146,18 @@ def test_a_revoked_snapshot_raises(address):
                 snapshot["files"].get("0")
 
 
-def test_an_export_continues_after_a_restart_of_the_server(address, tmp_path, caplog):
+def test_an_export_does_not_continue_after_a_restart_of_the_server(address, tmp_path):
     os.mkfifo(pipe := tmp_path / "pipe")
     with velocity.open() as db, velocity.serve(db, address) as server:
         db.create_collection("files").put_many((str(n), {"a": "x" * 9999}) for n in range(300))
         with velocity.connect(address, timeout=DEADLINE) as client, ThreadPoolExecutor() as thread:
             export = thread.submit(client["files"].export_file, pipe)
             with open(pipe) as lines:
-                first = next(lines)
+                next(lines)
                 server.close()
                 velocity.serve(db, address)
-                assert [json.loads(line)["id"] for line in (first, *lines)] == list(db["files"])
-            assert export.result(DEADLINE) == 300 and "live data" in caplog.text
+                assert len(list(lines)) < 299
+            assert isinstance(export.exception(DEADLINE), velocity.HistoryLostError)
 
 
 def test_cancelled_tasks_neither_leak_nor_end_a_snapshot(owner, address):

@@ -159,7 +159,8 @@ class ConflictError(VelocityError):
 class HistoryLostError(VelocityError):
     """The changes that a change stream requested are not in the log, or a snapshot was revoked.
 
-    Read the collection again and start a new change stream, or open a new snapshot.
+    Each cursor, query, DataFrame and export reads a snapshot too. Repeat the read, or read the
+    collection again and start a new change stream.
 
     Attributes:
         floor: The lowest valid `since`, or `None` if it is unknown.
@@ -290,6 +291,14 @@ def revisions_unsupported() -> ConfigError:
 
 def database_closed() -> DatabaseClosedError:
     return DatabaseClosedError("the database is closed")
+
+
+def snapshot_revoked(cause: str) -> HistoryLostError:
+    return HistoryLostError(
+        f"the snapshot was revoked because {cause}",
+        remedy="Repeat the call, or open a new snapshot or cursor. For a long pass that need not "
+        "see one state, use scan",
+    )
 
 
 def collection_not_found(name: object) -> NotFoundError:

@@ -2,7 +2,6 @@
 
 import errno
 import gc
-from itertools import islice
 
 import pytest
 
@@ -177,29 +176,17 @@ def test_max_memory_revokes_a_snapshot_and_no_write_fails(evict):
         assert (retained(db), held_by_snapshots(db)["snapshots_revoked"]) == (0, 1)
 
 
-@pytest.mark.parametrize("query", [{}, {"sort": "n"}, {"sort": "_id"}, {"sort": ["turn", "n"]}])
-def test_a_revoked_cursor_continues_on_live_data(query, caplog):
-    with velocity.open(max_memory=5 << 20) as db:
-        jobs = filled(db)
-        cursor = jobs.cursor(**query, batch_size=10)
-        found = list(islice(cursor, 500))
-        rewrite(jobs, 1)
-        found += cursor
-        assert sorted(each["n"] for each in found) == list(range(COUNT))
-        assert found[-1]["turn"] == 1
-        eventually(lambda: "continues on live data" in caplog.text)
-
-
 @pytest.mark.slow
 def test_versions_are_bounded_when_the_cache_is(persistent):
     db, shape = persistent.open(), {"size": 1, "count": 700_000}
     jobs = filled(db, **shape)
     old, cursor = db.snapshot()["jobs"], jobs.cursor(fields=["n"])
-    found = [each["n"] for each in islice(cursor, 50_000)]
+    assert len(cursor.fetchmany(50_000)) == 50_000
     rewrite(jobs, 1, **shape)
     assert_revoked(old, "cache_size")
     assert not retained(db)
-    assert sorted(found + [each["n"] for each in cursor]) == list(range(shape["count"]))
+    with pytest.raises(HistoryLostError, match="cache_size"):
+        list(cursor)
 
 
 @pytest.mark.needs("single_node")

@@ -40,7 +40,7 @@ from velocity._core.errors import (
     DatabaseClosedError, DatabaseLockedError, HistoryLostError, MemoryLimitError, NotFoundError,
     SchemaError, StorageError, QueryError, ReadOnlyError, UnavailableError, UniqueError,
     collection_dropped_error, collection_not_found, database_closed, document_exists,
-    document_not_found, lease_lost,
+    document_not_found, lease_lost, snapshot_revoked,
 )
 
 cdef extern from "keydir/read.h" nogil:

@@ -311,7 +311,7 @@ static vel_status read_changed(vel_engine *e, vel_view *view, const tag_set *s) 
                                s->count - i < PREFETCH_GROUP ? s->count - i : PREFETCH_GROUP);
         status = view_visit_tag(view, s->tags[i], add_document, c->columns, &error);
     }
-    return status ? status : snapshot_status(view->snapshot, &error);
+    return status;
 }
 
 /* Replace the rows of all documents with these tags. Returns VEL_END if most of the cached ids are

@@ -217,7 +217,6 @@ static vel_status select_top(vel_view *view, vel_filter *f, vel_sort *order, top
     column_cache_leave(c);
     column_filter_close(&filter);
     if (!status) status = feed_sort(view, f, t, order, error);
-    if (!status && snapshot_has_ended(view->snapshot)) status = VEL_NOT_FOUND;
     if (status) sort_clear(order);
     return status;
 }

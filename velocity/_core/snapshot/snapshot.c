@@ -1,7 +1,6 @@
 /* snapshot.c: opens and ends snapshots. See snapshot.h. */
 #include "snapshot/snapshot.h"
 
-#include "base/report.h"
 #include "db/publication.h"
 #include "db/wake.h"
 #include "snapshot/sorted_keys.h"
@@ -171,13 +170,8 @@ static bool end_and_unlock(vel_engine *e, vel_snapshot *s, snapshot_end cause) {
         e->snapshots.revoked += cause != SNAPSHOT_CLOSED;
     }
     pthread_mutex_unlock(&e->snapshots.lock);
-    if (!is_open) return false;
-    if (cause != SNAPSHOT_CLOSED && s->flags & SNAPSHOT_IMPLICIT)
-        vel_report(REPORT_WARNING, e->directory ? e->directory->path : "memory",
-                   "a cursor or query continues on live data. Its snapshot was revoked because %s",
-                   CAUSES[cause]);
-    leave(s);
-    return true;
+    if (is_open) leave(s);
+    return is_open;
 }
 
 void snapshot_close(vel_snapshot *s) {
@@ -245,9 +239,7 @@ vel_status snapshot_status(const vel_snapshot *s, vel_error *error) {
     snapshot_end end = atomic_get_acquire(&s->end);
     if (end == SNAPSHOT_OPEN) return VEL_OK;
     if (end == SNAPSHOT_CLOSED) return VEL_E_CLOSED;
-    if (s->flags & SNAPSHOT_IMPLICIT) return VEL_END;
-    return vel_fail(error, VEL_E_REVOKED, 0, NULL, 0, "the snapshot was revoked because %s",
-                    CAUSES[end]);
+    return vel_fail(error, VEL_E_REVOKED, 0, NULL, 0, "%s", CAUSES[end]);
 }
 
 vel_status view_enter(vel_view *v, vel_error *error) {
@@ -265,7 +257,6 @@ vel_status view_enter(vel_view *v, vel_error *error) {
 void view_leave(vel_view *v) { leave(v->snapshot); }
 
 vel_status view_stamp(const vel_view *v, int64_t *stamp, vel_error *error) {
-    vel_status status = v ? snapshot_status(v->snapshot, error) : VEL_END;
-    *stamp = status || view_is_current(v) ? INT64_MAX : v->snapshot->horizon.stamp;
-    return status == VEL_END ? VEL_OK : status;
+    *stamp = !v || view_is_current(v) ? INT64_MAX : v->snapshot->horizon.stamp;
+    return v ? snapshot_status(v->snapshot, error) : VEL_OK;
 }

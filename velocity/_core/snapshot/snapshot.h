@@ -11,7 +11,7 @@
  * step has everything that the first has missed.
  *
  * A snapshot *ends* when it is closed or revoked. Its versions are freed once no thread is between
- * view_enter and view_leave.
+ * view_enter and view_leave. From then on the second step fails: no view falls back to live data.
  *
  * Threads: any, also for one snapshot.
  *
@@ -25,7 +25,7 @@
 #include "snapshot/versions.h"
 
 enum {
-    SNAPSHOT_IMPLICIT = 1,  /* once it is revoked, its views read live data instead of failing */
+    SNAPSHOT_IMPLICIT = 1,  /* it serves one call or cursor, which a rename of a collection fails */
     SNAPSHOT_BRIEF = 2      /* it ends with a running call, and is not revoked for its memory */
 };
 
@@ -76,8 +76,7 @@ void snapshot_free(vel_snapshot *s);
 VEL_INLINE void view_free(vel_view *v) { snapshot_free(v->snapshot); }
 
 VEL_INLINE bool snapshot_has_ended(const vel_snapshot *s) { return atomic_get_acquire(&s->end); }
-/* Returns VEL_OK; VEL_END if reads must use the live data; VEL_E_CLOSED; or VEL_E_REVOKED with the
- * cause in *error. */
+/* Returns VEL_OK; VEL_E_CLOSED; or VEL_E_REVOKED with the cause in *error. */
 vel_status snapshot_status(const vel_snapshot *s, vel_error *error);
 
 /* Revoke the snapshot that `choose` returns under the lock of the list. Returns false if there is
@@ -110,10 +109,9 @@ VEL_INLINE bool view_is_current(const vel_view *v) {
     return seqlock_validate(&v->c->batch_seq, v->batch_seq);
 }
 /* The `at` for the first step of a read (keydir/read.h). */
-VEL_INLINE int64_t view_time(const vel_view *v) {
-    return v && !snapshot_has_ended(v->snapshot) ? v->snapshot->now : READ_PRESENT;
-}
-/* Whether the count, the indexes and the ids may include documents that have expired. */
+VEL_INLINE int64_t view_time(const vel_view *v) { return v ? v->snapshot->now : READ_PRESENT; }
+/* Whether the count, the indexes and the ids may include documents that have expired. It also keeps
+ * a snapshot that has ended from the shortcuts that have no second step. */
 VEL_INLINE bool view_is_due(const vel_view *v) {
     return v->next_expiry <= v->snapshot->now || snapshot_has_ended(v->snapshot);
 }

@@ -16,7 +16,6 @@ from velocity._core.errors import (
     NotFoundError,
     QueryError,
     QueryTimeoutError,
-    UnavailableError,
 )
 from velocity._core.foreign import Default
 from velocity._core.limits import remaining, timeout_error
@@ -46,7 +45,7 @@ from velocity.py.rpc.backend import RpcBackend, RpcCollection, named_ops
 from velocity.py.rpc.mixed_calls import MIXED, converted, is_mixed, needs_conversion
 from velocity.py.rpc.non_native_operations import non_native_field
 from velocity.py.rpc.requests import with_lists
-from velocity.py.rpc.snapshot_backend import token_of, warn_of_live_read
+from velocity.py.rpc.snapshot_backend import token_of
 from velocity.py.wire.addresses import Address, address_of
 from velocity.py.wire.arguments import shielded_call
 from velocity.py.wire.features import (
@@ -189,14 +188,8 @@ class RemoteBackend(RpcBackend):
     def snapshot(self) -> RemoteSnapshot:
         return RemoteSnapshot(self)
 
-    def implicit_snapshot(self, collections: Sequence[Collection]) -> RemoteSnapshot | None:
-        try:
-            return ImplicitRemoteSnapshot(self, collections) if self.pool.has_snapshots else None
-        except (ConfigError, UnavailableError) as error:
-            if error.code not in ("snapshot_limit", "upgrade_required"):
-                raise
-            warn_of_live_read(collections[0].name, error.problem)
-            return None
+    def implicit_snapshot(self, collections: Sequence[Collection]) -> RemoteSnapshot:
+        return ImplicitRemoteSnapshot(self, collections)
 
     def collection(self, name: str) -> Collection:
         start = time.monotonic()

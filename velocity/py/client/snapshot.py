@@ -8,7 +8,12 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import detect_fork
-from velocity._core.errors import DatabaseClosedError, UnavailableError, collection_not_found
+from velocity._core.errors import (
+    DatabaseClosedError,
+    UnavailableError,
+    collection_not_found,
+    snapshot_revoked,
+)
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import METHODS, Method
 from velocity.py.client.connection import SILENCE, RequestFailed
@@ -37,16 +42,16 @@ class RemoteSnapshot(RpcSnapshot):
     def __init__(
         self,
         database: RemoteBackend,
-        live: Sequence[Collection] = (),
+        collections: Sequence[Collection] = (),
         scope: Collection | None = None,
     ) -> None:
         self._holder = DedicatedConnection()
-        super().__init__(database, live)
+        super().__init__(database)
         self._pool, self._lock = database.pool, native_lock()  # which guards the idle connection
         self._is_lost = self._is_inherited = False
         reset_on_fork(self, RemoteSnapshot._disown)
         self._pool.close_with(self._holder)
-        args = [self._pool.name, [[each.name, each._number] for each in live]]
+        args = [self._pool.name, [[each.name, each._number] for each in collections]]
         if scope is not None:
             args.append([[scope.name, scope._number]])
         self._catalog: Catalog
@@ -172,7 +177,11 @@ class ImplicitRemoteSnapshot(RemoteSnapshot):
         kwargs: Mapping[str, Any],
         session: Any,
     ) -> Any:
-        return self._database.send(method, collection, args, kwargs, self._holder)
+        try:
+            return self._database.send(method, collection, args, kwargs, self._holder)
+        except DatabaseClosedError:
+            self._check_open()
+            raise snapshot_revoked("its connection was lost or its server has changed") from None
 
 
 class _HeldConversation:

@@ -14,6 +14,7 @@ from velocity._core.errors import (
     QueryError,
     SchemaError,
     collection_not_found,
+    snapshot_revoked,
 )
 from velocity.py.api.backend import BackendSnapshot
 from velocity.py.api.collection import Collection
@@ -35,24 +36,26 @@ if TYPE_CHECKING:
 class NodeSnapshot(RpcSnapshot):
     """A snapshot of the node's replica, with every write that the cluster has acknowledged.
 
-    Its reads need no other node. `local` has the names of the node's local collections.
+    Its reads need no other node. With `collections`, it is the implicit snapshot of only those.
+    `local` has the names of the node's local collections.
     """
 
     def __init__(
         self,
         database: ReplicatedBackend,
-        live: Sequence[Collection] = (),
+        collections: Sequence[Collection] = (),
         local: Sequence[str] = (),
     ) -> None:
-        super().__init__(database, live)
+        super().__init__(database)
         self._node, self._local = database.node, local
+        self._implicit = [(each.name, each._number) for each in collections]
         self._handles: dict[str, Collection] = {}  # they keep the plans of their queries
         self._node.before_read(database.config.timeout)
         self._source = self._node.replica.reading(self._open)
 
     def _open(self, replica: VelocityDB) -> BackendSnapshot:
-        if live := self._live.values():
-            return ImplicitSnapshot([handle_of(replica, each.name, each._number) for each in live])
+        if self._implicit:
+            return ImplicitSnapshot([handle_of(replica, *each) for each in self._implicit])
         return self._node.replica.between_entries(replica._backend.snapshot)
 
     def close(self) -> None:
@@ -64,7 +67,7 @@ class NodeSnapshot(RpcSnapshot):
             return list(filter(self._includes, self._source.list_collections()))
 
     def collection(self, name: str) -> Collection:
-        if self._live:
+        if self._implicit:
             handle = self._source.collection(name)
         else:
             with self._reading():
@@ -97,11 +100,8 @@ class NodeSnapshot(RpcSnapshot):
             yield
         except DatabaseClosedError:
             self._check_open()
-            raise HistoryLostError(
-                f"the snapshot was revoked, because node {self._node.name!r} has replaced or "
-                "closed its replica",
-                remedy="Open a new snapshot, and repeat its reads",
-            ) from None
+            cause = f"node {self._node.name!r} has replaced or closed its replica"
+            raise snapshot_revoked(cause) from None
 
     def _includes(self, name: str) -> bool:
         try:

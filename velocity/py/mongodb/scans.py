@@ -24,7 +24,7 @@ class MongoScan(StorageScan):
 
     def _is_current(self) -> bool:
         state = self._collection._state
-        if state is None or state.is_abandoned:
+        if state is None:
             return super()._is_current()
         self._backend.check_open()
         state.check_open()

@@ -145,7 +145,7 @@ class RpcBackend(Backend):
         raise unsupported("cursor")
 
     def implicit_snapshot(self, collections: Sequence[Collection]) -> BackendSnapshot | None:
-        """Open a snapshot for the reads of one call, or return None to have it use this backend."""
+        """Open a snapshot for the reads of one call. None: this backend reads one state itself."""
         return None
 
     def intercept(self, call: Call) -> Any:

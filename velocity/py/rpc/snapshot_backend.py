@@ -7,12 +7,7 @@ from abc import abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from velocity._core.errors import (
-    DatabaseClosedError,
-    HistoryLostError,
-    database_closed,
-)
-from velocity._core.loggers import logger
+from velocity._core.errors import DatabaseClosedError, database_closed
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import METHODS, Access, Method
 from velocity.py.config.settings import Config
@@ -29,19 +24,16 @@ def check_in_snapshot(method: Method) -> None:
 
 
 class RpcSnapshot(RpcBackend):
-    """A BackendSnapshot, which is also the backend of its handles.
-
-    An implicit one has the `live` handles of its collections, and reads those once it is lost.
-    """
+    """A BackendSnapshot, which is also the backend of its handles."""
 
     token: bytes | None = None  # identifies it to its server
 
-    def __init__(self, database: RpcBackend, live: Sequence[Collection]) -> None:
+    def __init__(self, database: RpcBackend) -> None:
         super().__init__()
-        self._database, self._live = database, {each.name: each for each in live}
+        self._database = database
         self.default, self.admin = database.default, database.admin
         self.capabilities = database.capabilities
-        self._closed = self._reads_live = False
+        self._closed = False
 
     @abstractmethod
     def _read(
@@ -79,20 +71,7 @@ class RpcSnapshot(RpcBackend):
         check_in_snapshot(method)
         assert collection is not None
         self._check_open()
-        if not self._reads_live:
-            try:
-                return self._read(method, collection, args, kwargs, session)
-            except (DatabaseClosedError, HistoryLostError) as error:
-                self._check_open()
-                if not self._live:
-                    raise
-                self._reads_live = True
-                warn_of_live_read(collection.name, error.problem)
-        return self._database.send(method, self._live[collection.name], args, kwargs, session)
-
-
-def warn_of_live_read(name: str, cause: str) -> None:
-    logger.warning("a read of %r continues on live data, and may see later writes: %s", name, cause)
+        return self._read(method, collection, args, kwargs, session)
 
 
 class _ReadsById:

@@ -44,7 +44,7 @@ def lost_snapshot() -> DatabaseClosedError:
 
 
 class ImplicitSnapshot:
-    """The BackendSnapshot of one call's collections. If it is revoked, it reads live data."""
+    """The BackendSnapshot of one call's collections."""
 
     def __init__(self, collections: Sequence[Collection]) -> None:
         self._held, self.closed = ExitStack(), False

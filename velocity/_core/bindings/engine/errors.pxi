@@ -75,7 +75,7 @@ cdef int raise_status(vel_engine *e, vel_status status, vel_error *error) except
     if status == VEL_E_CLOSED:
         raise database_closed()
     if status == VEL_E_REVOKED:
-        raise HistoryLostError(text_of(error.what), remedy="Open a new snapshot")
+        raise snapshot_revoked(text_of(error.what))
     if status == VEL_E_READ_ONLY and e != NULL and e.options.replica:
         raise ReadOnlyError("cannot write: only the Raft log changes the replica of a cluster node")
     if status == VEL_E_READ_ONLY:

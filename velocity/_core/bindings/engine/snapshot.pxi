@@ -64,12 +64,12 @@ cdef void close_snapshot(vel_snapshot *s) noexcept:
 
 
 cdef int check_snapshot(const vel_snapshot *s) except -1:
-    """Raise if a snapshot has been closed, or if an explicit one has been revoked."""
+    """Raise if a snapshot has been closed or revoked."""
     cdef vel_error error
     cdef vel_status status = snapshot_status(s, &error)
     if status == VEL_E_CLOSED:
         raise DatabaseClosedError("the snapshot is closed")
-    if status < 0:
+    if status:
         raise_status(s.e, status, &error)
     return 0
 

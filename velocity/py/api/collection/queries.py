@@ -234,7 +234,8 @@ class CollectionQueries(CollectionDefinition):
         """Iterate over the documents that match a filter, without loading them all into memory.
 
         It reads the committed state at the time of this call, unless a storage backend cannot
-        provide that. Close it if you stop early, so that the database can release that state.
+        provide that. Close it if you stop early, so that the database can release that state. If
+        writers need the space of that state, reading the cursor raises `HistoryLostError`.
 
         Args:
             filter: A MongoDB-style filter. None matches all documents.

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import sys
 
-from velocity._core.errors import CorruptionError, DatabaseClosedError
+from velocity._core.errors import CorruptionError, DatabaseClosedError, HistoryLostError
 
 RECURSION_LIMIT = 1000  # Python's default, which suffices for any value that can be stored
 
 # These depend on the disk, the memory, the threads, the installation or the warning filters.
 _LOCAL = (
-    CorruptionError, DatabaseClosedError, OSError, MemoryError, RuntimeError, SystemError,
-    ImportError, Warning,
+    CorruptionError, DatabaseClosedError, HistoryLostError, OSError, MemoryError, RuntimeError,
+    SystemError, ImportError, Warning,
 )  # fmt: skip
 
 

@@ -55,7 +55,8 @@ _DIFFERENT_CASE = 13297
 _UNSTORABLE = {15, 171}  # too deep, parallel arrays
 _TOO_LARGE = {10334, 17419, 17420}
 TRANSACTION_TOO_LARGE = {257, 388}
-SNAPSHOT_LOST = {239, 246, 250, 272}  # it is too old or unavailable, or precedes a migration
+SNAPSHOT_TOO_OLD = 239
+SNAPSHOT_LOST = {SNAPSHOT_TOO_OLD, 246, 250, 272}  # or it is unavailable, or precedes a migration
 UNSUPPORTED = {72, 115, 148, 238}  # an option, a command, a read concern or another feature
 # A write was refused because its data is moving between shards: an unsharded collection is on two
 # of them, or movePrimary or resharding is in progress.

@@ -1,18 +1,18 @@
 """Reads the results of a query in batches, without missing or repeating a document.
 
-The commands of a reading call share one state (states.py). Other queries, such as the searches of
-writes, read a snapshot of their own if they may use an index, because a concurrent write can move
-an entry. MongoDB keeps either for only a few minutes. If one query outlasts that on a collection
-below the level quorum, it is repeated on current data through the index of ids, in which no entry
-moves. A `Cursor` cannot be repeated, so it keeps a position instead (resuming.py).
+The commands of a reading call share one state (states.py), and fail if MongoDB discards it. The
+searches of writes need no state, because a write checks each match. They read a snapshot of their
+own if they may use an index, in which a concurrent write can move an entry. If that expires on a
+collection below the level quorum, the search is repeated through the index of ids, in which no
+entry moves. A query that has lost its cursor is repeated too. A `Cursor` cannot be, so it keeps a
+position instead (resuming.py).
 """
 
 from __future__ import annotations
 
-import time
 from collections import OrderedDict
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from functools import partial
 from itertools import islice
@@ -27,16 +27,11 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.reads.cursor import Batch, LocalBatches
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb.client.connection import POLL, StoredCollection
-from velocity.py.mongodb.client.errors import (
-    CURSOR_NOT_FOUND,
-    SNAPSHOT_LOST,
-    RejectedError,
-    server_code,
-)
+from velocity.py.mongodb.client.errors import RejectedError
 from velocity.py.mongodb.layout import Stored
 from velocity.py.mongodb.reads.projections import WidenedError
 from velocity.py.mongodb.reads.source import Source
-from velocity.py.mongodb.reads.states import ReadState, StateLostError
+from velocity.py.mongodb.reads.states import ExpiredError, ReadState, has_expired
 
 BATCH = 500  # documents in a reply; MongoDB also limits it to 16 MB
 AT_ONCE = 20  # documents that are taken from the driver in one call; a divisor of BATCH
@@ -46,9 +41,6 @@ Opened = Cursor[Stored] | CommandCursor[Stored]
 Start = Callable[[StoredCollection, dict[str, Any]], Opened]
 
 T = TypeVar("T")
-
-# After the first batch, a router reports only that the cursor is gone.
-_EXPIRED = {CURSOR_NOT_FOUND, *SNAPSHOT_LOST}
 
 _is_repeating: ContextVar[bool] = ContextVar("is_repeating", default=False)
 # While a `Cursor` reads, the number of documents in a reply.
@@ -134,36 +126,15 @@ class CursorBatches(LocalBatches):
             cursor_batch.reset(token)
 
 
-def has_expired(error: BaseException) -> bool:
-    return server_code(error) in _EXPIRED
-
-
-class _ExpiredError(UnavailableError):
-    """A snapshot has expired, and the query can do without one."""
-
-
 def repeating(read: Callable[[], T]) -> T:
-    """Call `read`, and call it again without snapshots if one of them expires."""
-    try:
-        return _outliving_state(read)
-    except _ExpiredError:
-        pass
+    """Call `read`, and once more if one of its queries expires."""
+    with suppress(ExpiredError):
+        return _widening(read)
     token = _is_repeating.set(True)
     try:
         return _widening(read)
     finally:
         _is_repeating.reset(token)
-
-
-def _outliving_state(read: Callable[[], T]) -> T:
-    try:
-        return _widening(read)
-    except StateLostError as error:
-        error.state.abandon(error.collection)
-    try:
-        return _widening(read)
-    except StateLostError as error:  # an explicit snapshot has lost a second cursor
-        raise UnavailableError(str(error), "not-applied") from error.__cause__
 
 
 def _widening(read: Callable[[], T]) -> T:
@@ -184,10 +155,8 @@ def reading(
     source: Source, paths: Iterable[str]
 ) -> Iterator[tuple[StoredCollection, dict[str, Any]]]:
     """Enclose a query that filters or sorts by `paths`. Yield its collection and its options."""
-    if (state := source.pinned) is not None:
-        with _in_state(source, state):
-            yield source.documents, {}
-    elif source.session is not None or source.definition.is_strong or set(paths) <= {ID}:
+    is_isolated = source.state is not None or source.session is not None
+    if is_isolated or source.definition.is_strong or set(paths) <= {ID}:
         yield source.documents, {}
     elif _is_repeating.get():
         yield source.documents, {"hint": "_id_"}
@@ -197,22 +166,4 @@ def reading(
         except (UnavailableError, RejectedError) as error:
             if not has_expired(error):
                 raise
-            raise _ExpiredError(str(error), "not-applied") from error
-
-
-@contextmanager
-def _in_state(source: Source, state: ReadState) -> Iterator[None]:
-    """If the state is lost, the query gets a snapshot of its own, unless that would expire too."""
-    name, is_first, began = source.definition.name, state.concern.time is None, time.monotonic()
-    try:
-        yield
-    except UnavailableError as error:
-        if not has_expired(error):
-            raise
-        if source.definition.is_strong:
-            if is_first:
-                raise UnavailableError(str(error), "not-applied") from error.__cause__
-        elif is_first or time.monotonic() - began > began - state.created:  # most of the window
-            state.abandon(name)
-            raise _ExpiredError(str(error), "not-applied") from error
-        raise state.lost(name, error) from error.__cause__
+            raise ExpiredError(str(error), "not-applied") from error

@@ -1,4 +1,4 @@
-"""IdTable: the ids that a cursor must remember, in bounded memory."""
+"""IdTable: the ids that a cursor sorts in the client, in bounded memory."""
 
 from __future__ import annotations
 
@@ -11,26 +11,19 @@ from velocity.py.platform.temporary import temporary_sqlite_name
 
 
 class IdTable:
-    """The ids that were returned, and those that wait in the order of their sort keys."""
+    """Ids with their sort keys."""
 
     def __init__(self, database: sqlite3.Connection) -> None:
         self._execute = database.execute
         database.executescript(
             "PRAGMA journal_mode = OFF;"
-            "CREATE TABLE returned (id BLOB PRIMARY KEY) WITHOUT ROWID;"
             "CREATE TABLE waiting (key BLOB, id BLOB, PRIMARY KEY (key, id)) WITHOUT ROWID;"
         )
 
-    def add_returned(self, id: str) -> bool:
-        """Return False if the id was added before."""
-        return (
-            self._execute("INSERT OR IGNORE INTO returned VALUES (?)", [id.encode()]).rowcount > 0
-        )
+    def add(self, key: bytes, id: str) -> None:
+        self._execute("INSERT INTO waiting VALUES (?, ?)", [key, id.encode()])
 
-    def add_waiting(self, key: bytes, id: str) -> None:
-        self._execute("INSERT OR IGNORE INTO waiting VALUES (?, ?)", [key, id.encode()])
-
-    def waiting(self) -> Iterator[str]:
+    def in_order(self) -> Iterator[str]:
         return (id.decode() for (id,) in self._execute("SELECT id FROM waiting ORDER BY key, id"))
 
 

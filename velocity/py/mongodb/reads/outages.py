@@ -9,8 +9,7 @@ from typing import TypeVar
 from velocity._core.errors import UnavailableError
 from velocity._core.limits import check
 from velocity.py.mongodb.client.connection import Connection
-from velocity.py.mongodb.reads.cursors import has_expired
-from velocity.py.mongodb.reads.states import StateLostError
+from velocity.py.mongodb.reads.states import has_expired
 
 T = TypeVar("T")
 
@@ -45,10 +44,6 @@ class Patience:
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> bool:
         if error is None or not (isinstance(error, UnavailableError) or has_expired(error)):
             return False
-        if isinstance(error, StateLostError):
-            error.state.abandon(error.collection)
-            if error.state.is_abandoned:
-                return True
         is_first, self._has_failed = not self._has_failed, True
         if self._deadline is None or (is_first and has_expired(error)):
             self._deadline = time.monotonic() + max(self._timeout, OUTAGE_MAX)

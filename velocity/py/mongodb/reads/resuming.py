@@ -1,17 +1,15 @@
 """Reads the result of a cursor, however long that takes.
 
 It reads in an order that ends with the id, and remembers the last document. If MongoDB loses its
-cursor, new ones continue after that document: in the same state while that exists, and then on live
-data. If MongoDB's order turns out to differ from ours, the client sorts the keys of the remaining
-documents, and then reads them by id.
+cursor, new ones continue after that document, in the same state. If MongoDB's order turns out to
+differ from ours, the client sorts the keys of the remaining documents, and then reads them by id.
 """
 
 from __future__ import annotations
 
-import time
 from collections.abc import Generator
 from contextlib import closing, suppress
-from functools import cached_property, partial
+from functools import partial
 from itertools import islice
 
 from velocity._core.errors import SchemaError
@@ -21,7 +19,7 @@ from velocity.py.language.id_field import ID
 from velocity.py.mongodb.client.errors import RejectedError
 from velocity.py.mongodb.layout import Stored
 from velocity.py.mongodb.reads import cursors
-from velocity.py.mongodb.reads.id_table import IdTable, id_table
+from velocity.py.mongodb.reads.id_table import id_table
 from velocity.py.mongodb.reads.outages import Patience
 from velocity.py.mongodb.reads.positions import Range, ranges_after
 from velocity.py.mongodb.reads.projections import Projection, WidenedError, path_of
@@ -76,35 +74,34 @@ class _Result:
         self._skip -= request.skip
         walk = _Walk(query, request, self._batch)
         if order[0][0] == ID:
-            yield from self._selected(walk.matches(), None)
+            yield from self._selected(walk.matches())
             return
-        with id_table() as table:
-            if order[-1][0] == ID and (query.is_sortable(order) or query.lacks_lists(order)):
-                with suppress(MisorderedError):
-                    yield from self._selected(walk.matches(), table)
-                    return
-            if walk.position is None:
-                self._skip = query.skip
-            yield from self._selected(self._sorted_here(table, walk.key), table)
+        if order[-1][0] == ID and (query.is_sortable(order) or query.lacks_lists(order)):
+            with suppress(MisorderedError):
+                yield from self._selected(walk.matches())
+                return
+        if walk.position is None:
+            self._skip = query.skip
+        yield from self._selected(self._sorted_here(walk.key))
 
-    def _selected(self, records: Records, table: IdTable | None) -> Records:
+    def _selected(self, records: Records) -> Records:
         with closing(records):
             for record in records:
-                if table is None or table.add_returned(record.id):
-                    self._skip -= 1
-                    if self._skip < 0:
-                        yield record
+                self._skip -= 1
+                if self._skip < 0:
+                    yield record
 
-    def _sorted_here(self, table: IdTable, after: bytes) -> Records:
+    def _sorted_here(self, after: bytes) -> Records:
         query, order = self._query, self._order
         query.note_sort(order)
-        with closing(_Walk(query.keys(order), Request(_BY_ID), cursors.BATCH).matches()) as records:
+        walk = _Walk(query.keys(order), Request(_BY_ID), cursors.BATCH)
+        with id_table() as table, closing(walk.matches()) as records:
             for record in records:
                 if (key := key_of(record, order)) > after:
-                    table.add_waiting(key, record.id)
-        waiting = table.waiting()
-        while ids := list(islice(waiting, self._batch)):
-            yield from Patience(query.source.connection).run(partial(query.among, ids))
+                    table.add(key, record.id)
+            waiting = table.in_order()
+            while ids := list(islice(waiting, self._batch)):
+                yield from Patience(query.source.connection).run(partial(query.among, ids))
 
 
 class _Walk:
@@ -112,7 +109,6 @@ class _Walk:
 
     def __init__(self, query: Query, request: Request, batch: int) -> None:
         self._query, self._request, self._order, self._batch = query, request, request.order, batch
-        self._opened = time.time_ns()
         self.position: Record | None = None
         query.projection.require(path_of(path) for path, _ in self._order)
 
@@ -128,10 +124,7 @@ class _Walk:
             with patience, suppress(WidenedError), closing(self._rest()) as records:
                 for record in records:
                     patience.reset()
-                    is_new = record.created > self._opened
-                    if is_new and self._end is not None and key_of(record, self._order) > self._end:
-                        return
-                    is_wanted = not (is_new and record.id > self._last_id) and matches(record)
+                    is_wanted = matches(record)
                     self.position = record
                     if is_wanted and record.is_live(source.now()):  # MongoDB's filter is older
                         yield record
@@ -143,7 +136,7 @@ class _Walk:
             yield from self._range(Range(list(head)), self._request)
         if self.position is None:
             count = yield from self._range(Range([]), self._request)
-            if count != self._request.limit:  # otherwise duplicates have used up the limit
+            if count != self._request.limit:  # otherwise expired documents may have used it up
                 return
         assert self.position is not None
         for each in ranges_after(self.position, self._order, self._last_of):
@@ -157,8 +150,7 @@ class _Walk:
                 count += 1
                 if not is_sorted_alike(record, order):
                     raise MisorderedError
-                is_repeated = self.position is not None and self.position.id == record.id
-                if not is_repeated and range.has(record, order):
+                if range.has(record, order):
                     yield record
         return count
 
@@ -175,8 +167,7 @@ class _Walk:
             "allowDiskUse": True,
             **({"limit": request.limit} if request.limit else {}),
         }
-        # A second snapshot would expire too, and each time a sort without an index starts over.
-        start = partial(cursors.open_cursor, source.documents_at("majority"), command, self._batch)
+        start = partial(cursors.open_cursor, source.documents, command, self._batch)
         try:
             with closing(cursors.drained(source, start, resumable=True)) as found:
                 yield from map(projection.decode, found)
@@ -194,15 +185,3 @@ class _Walk:
             if is_sorted_alike(last, order):
                 return None if any(type(value_of(last, p)) is list for p, _ in order) else last
         return None
-
-    # The first document that was inserted meanwhile fixes the end, so that more cannot postpone it.
-
-    @cached_property
-    def _end(self) -> bytes | None:
-        last = self._last_of([])
-        return None if last is None else key_of(last, self._order)
-
-    @cached_property
-    def _last_id(self) -> str:
-        last = self._query.source.page(b"", None, True, 1, ids=True)
-        return last[0].id if last else ""

@@ -42,11 +42,6 @@ class Source(NamedTuple):
     is_tentative: bool = False
 
     @property
-    def pinned(self) -> ReadState | None:
-        """The state that the next command reads, or None for live data."""
-        return None if self.state is None or self.state.is_abandoned else self.state
-
-    @property
     def documents(self) -> StoredCollection:
         """The documents, for writes and reads by id. A query gets them from cursors.py."""
         return self.documents_at("snapshot" if self.definition.is_strong else "majority")
@@ -54,8 +49,9 @@ class Source(NamedTuple):
     def documents_at(self, concern: str) -> StoredCollection:
         """Return the documents of the state, or else the live ones with this read concern."""
         documents = self.connection.collection(self.definition.stored_name, concern)
-        state = self.pinned
-        return documents if state is None else documents.with_options(read_concern=state.concern)
+        if self.state is None:
+            return documents
+        return documents.with_options(read_concern=self.state.concern)
 
     def now(self) -> int:
         """Return the time that determines which documents have expired."""
@@ -68,7 +64,7 @@ class Source(NamedTuple):
         other routers only from a shard's reply. `ids` is the stored condition on the id, if any.
         With `may_lag`, it only keeps a strong read from waiting for a journal (journals.py).
         """
-        state, name = self.pinned, self.definition.stored_name
+        state, name = self.state, self.definition.stored_name
         if state is None or not self.connection.is_sharded or not state.may_lack_writes(name):
             return
         connection, query = self.connection, {"_id": ids} if _lists_ids(ids) else {}
@@ -95,9 +91,9 @@ class Source(NamedTuple):
     def settle(self, even_unsharded: bool = False) -> None:
         """Prepare for a read that takes several replies from a shard. See `ReadState.settle`."""
         spans_shards = self.definition.sharded or (even_unsharded and self.connection.is_sharded)
-        if spans_shards and (state := self.pinned) is not None and not state.is_settled:
+        if spans_shards and self.state is not None and not self.state.is_settled:
             with self.query():
-                state.settle(self.connection)
+                self.state.settle(self.connection)
 
     def confirm(self) -> None:
         """See `ReadState.confirm`. Call it before a result is used."""
@@ -121,7 +117,7 @@ class Source(NamedTuple):
         if self.session is not None:
             seconds, writes = math.inf, False  # the transaction has a time limit and an outcome
         use = self.catalog.using(self.definition, self.connection.call(seconds, writes=writes))
-        return use if (state := self.pinned) is None else state.reading(self.definition, use)
+        return use if self.state is None else self.state.reading(self.definition, use)
 
     def query(self) -> AbstractContextManager[object]:
         """Like `call`, for a query. The driver sends the time that is left as maxTimeMS."""
@@ -134,7 +130,7 @@ class Source(NamedTuple):
     def read(self, ids: Sequence[str], projection: Stored | None = None) -> list[Record]:
         """Return the records with these ids, including expired ones, in any order."""
         if len(ids) == 1:
-            is_plain = self.session is None and self.pinned is None and not self.is_tentative
+            is_plain = self.session is None and self.state is None and not self.is_tentative
             is_strong = is_plain and self.definition.is_strong
             find = self._read_linearizably if is_strong else self._read_one
             return list(map(decode_record, find(ids[0], projection)))
@@ -169,7 +165,7 @@ class Source(NamedTuple):
 
     def _by_id(self, documents: StoredCollection) -> StoredCollection:
         """A tentative read needs no snapshot, for which a router can wait on an idle shard."""
-        if not self.is_tentative or not self.definition.is_strong or self.pinned is not None:
+        if not self.is_tentative or not self.definition.is_strong or self.state is not None:
             return documents
         return documents.with_options(read_concern=Latest())
 

@@ -22,30 +22,36 @@ from velocity._core.limits import check
 from velocity._core.loggers import logger
 from velocity.py.mongodb.client.commits import await_commits, router_time
 from velocity.py.mongodb.client.connection import Connection
-from velocity.py.mongodb.client.errors import SNAPSHOT_LOST, server_code
+from velocity.py.mongodb.client.errors import (
+    CURSOR_NOT_FOUND,
+    SNAPSHOT_LOST,
+    SNAPSHOT_TOO_OLD,
+    server_code,
+)
 from velocity.py.mongodb.client.read_time import ReadTime, in_use
 from velocity.py.mongodb.definitions.catalog import Catalog
 from velocity.py.mongodb.definitions.definition import Definition
 
-_WINDOW = "the server's minSnapshotHistoryWindowInSeconds"
+# After the first batch, a router reports only that the cursor is gone.
+_EXPIRED = {CURSOR_NOT_FOUND, *SNAPSHOT_LOST}
 
 _unprivileged: WeakSet[Connection] = WeakSet()  # they may not list running commits
 
 
-class StateLostError(UnavailableError):
-    """A command could not read its state. It can be repeated after `state.abandon(collection)`."""
+def has_expired(error: BaseException) -> bool:
+    return server_code(error) in _EXPIRED
 
-    state: ReadState
-    collection: str
+
+class ExpiredError(UnavailableError):
+    """A query has lost its cursor, or a snapshot that no other command has read. Repeat it."""
 
 
 class ReadState:
-    """The state of one call or cursor, which continues on live data if it is lost."""
+    """The state of one call or cursor, whose reads raise HistoryLostError if it is lost."""
 
     def __init__(self, catalog: Catalog) -> None:
         self._catalog = catalog
-        self.concern, self.created = ReadTime(), time.monotonic()
-        self.is_abandoned = self.is_settled = False
+        self.concern, self.is_settled = ReadTime(), False
         self.visited: set[str] = set()  # the collections whose shards have reported their times
 
     def may_lack_writes(self, stored_name: str) -> bool:
@@ -81,22 +87,6 @@ class ReadState:
             logger.warning("a read can see part of a batch that is committing: %s", error)
         self.is_settled = True
 
-    def abandon(self, collection: str) -> None:
-        """Let later commands read live data."""
-        if not self.is_abandoned:
-            self.is_abandoned = True
-            logger.warning(
-                "a read of collection %r continues on live data, because MongoDB has discarded its "
-                "snapshot. It may see part of a batch. Finish it sooner, or raise %s",
-                collection,
-                _WINDOW,
-            )
-
-    def lost(self, collection: str, error: Exception) -> StateLostError:
-        lost = StateLostError(str(error), "not-applied")
-        lost.state, lost.collection = self, collection
-        return lost
-
     @contextmanager
     def reading(
         self, definition: Definition, call: AbstractContextManager[object]
@@ -107,16 +97,20 @@ class ReadState:
             with call:
                 yield
         except UnavailableError as error:
-            if server_code(error) not in SNAPSHOT_LOST:
+            if not has_expired(error):
                 raise
-            self._catalog.current(definition.number)  # a router reports a drop in the same way
-            raise self.lost(definition.name, error) from error.__cause__
+            if (code := server_code(error)) != CURSOR_NOT_FOUND:
+                self._catalog.current(definition.number)  # a router reports a drop in the same way
+                if code == SNAPSHOT_TOO_OLD or self.concern.time is not None:
+                    raise _discarded(definition) from error
+                self.concern.proposed = None  # the repetition selects a later time
+            raise ExpiredError(str(error), "not-applied") from error.__cause__
         finally:
             in_use.reset(token)
 
 
 class SnapshotState(ReadState):
-    """The state of `VelocityDB.snapshot`, whose reads raise HistoryLostError if it is lost."""
+    """The state of `VelocityDB.snapshot`."""
 
     def __init__(self, catalog: Catalog) -> None:
         super().__init__(catalog)
@@ -148,9 +142,6 @@ class SnapshotState(ReadState):
         is_built = len(definition.indexes) == len(definition.stored_indexes)
         return is_built and self._current(definition).generation == definition.generation
 
-    def abandon(self, collection: str) -> None:
-        """Keep the time. Only a cursor is known to be lost, and the repetition tests the rest."""
-
     @contextmanager
     def reading(
         self, definition: Definition, call: AbstractContextManager[object]
@@ -161,11 +152,6 @@ class SnapshotState(ReadState):
                 yield
         except NotFoundError:
             raise _removed(definition) from None
-        except StateLostError as error:
-            raise HistoryLostError(
-                f"MongoDB has discarded the snapshot's state of collection {definition.name!r}",
-                remedy=f"Open a new snapshot. To keep one for longer, raise {_WINDOW}",
-            ) from error
 
     def _current(self, definition: Definition) -> Definition:
         try:
@@ -175,6 +161,14 @@ class SnapshotState(ReadState):
         if current.name != definition.name:
             raise _removed(definition)
         return current
+
+
+def _discarded(definition: Definition) -> HistoryLostError:
+    return HistoryLostError(
+        f"MongoDB has discarded the snapshot's state of collection {definition.name!r}",
+        remedy="Repeat the call, or open a new snapshot or cursor. For a longer read, raise the "
+        "server's minSnapshotHistoryWindowInSeconds, or use scan",
+    )
 
 
 def _removed(definition: Definition) -> HistoryLostError:
