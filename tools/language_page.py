@@ -12,11 +12,19 @@ import re
 import sys
 import textwrap
 from collections.abc import Iterable
+from importlib import import_module
 from pathlib import Path
 
 ROOT = Path(__file__).parents[1]
 PAGE = ROOT / "docs/reference/aggregation-operators.md"
 TABLE = re.compile(r"<!-- (\w+) -->\n.*?<!-- end -->", re.DOTALL)
+# In the order of the page.
+STAGE_FAMILIES = ("stages", "reshape", "group", "lookup", "window", "densify", "outputs")
+OPERATOR_FAMILIES = (
+    "logic", "comparison", "arithmetic", "trigonometry", "strings", "patterns", "lists", "sets",
+    "variables", "accumulated", "objects", "conversions", "date_parts", "date_units", "date_text",
+    "date_parse",
+)  # fmt: skip
 
 
 def _table(head: str, rows: Iterable[tuple[str, str, str]]) -> str:
@@ -37,12 +45,13 @@ def _bracketed(syntax: str) -> str:
 
 
 def _expressions() -> str:
-    from velocity.py.language.expressions.families import FAMILIES, OPERATORS
+    from velocity.py.language.expressions.registry import all_operators
 
     parts = []
-    for family in FAMILIES:
-        title, _, rest = (family.__doc__ or "").partition(".")
-        own = [each for each in OPERATORS.values() if each.family == family.__name__.split(".")[-1]]
+    for family in OPERATOR_FAMILIES:
+        module = import_module(f"velocity.py.language.expressions.{family}")
+        title, _, rest = (module.__doc__ or "").partition(".")
+        own = [each for each in all_operators().values() if each.family == family]
         rows = [(each.name, each.arguments, each.description) for each in own]
         introduction = textwrap.fill(" ".join(rest.split()), 120)
         parts += [f"### {title}", introduction, _table("Operator", rows)]
@@ -51,12 +60,11 @@ def _expressions() -> str:
 
 def tables() -> dict[str, str]:
     """Return the generated Markdown for each marker name."""
-    from velocity.py.language.aggregate.declared import FILES, STAGES
+    from velocity.py.language.aggregate.registry import all_stages
     from velocity.py.language.aggregate.window_functions import WINDOW_FUNCTIONS
     from velocity.py.language.expressions.accumulators import ACCUMULATORS
 
-    files = [each.__name__ for each in FILES]
-    stages = sorted(STAGES.items(), key=lambda item: files.index(item[1].compile.__module__))
+    stages = sorted(all_stages().items(), key=lambda item: STAGE_FAMILIES.index(item[1].family))
     return {
         "stages": _table("Stage", [(name, s.argument, s.description) for name, s in stages]),
         "accumulators": _table(

@@ -39,7 +39,8 @@ from typing import TYPE_CHECKING, Any
 
 try:
     from velocity._core.document import Document
-    from velocity._core.engine import CASResult, QueryResult
+    from velocity._core.engine import CASResult, QueryResult, set_frame_builder
+    from velocity._core.filter import set_operator_compiler
 except ModuleNotFoundError as error:  # the source tree, not yet built
     if error.name not in ("velocity._core.document", "velocity._core.engine"):
         raise
@@ -286,6 +287,24 @@ _MODULE_OF = {
     "set_access": "server.access",
     "verify": "backup.verify",
 }
+
+
+def _compile_operator(name: str, argument: Any, native_types: bool) -> Any:
+    from velocity.py.language.document_operators import COMPILERS
+
+    return COMPILERS[name](argument, native_types)
+
+
+def _build_frame(documents: list[Document]) -> Any:
+    from velocity.py.api.dataframes.frames import of_documents
+
+    return of_documents(documents)
+
+
+# The core cannot import the Python layer. This is the only module that is certain to have run.
+set_operator_compiler(_compile_operator)
+set_frame_builder(_build_frame)
+del set_frame_builder, set_operator_compiler
 
 
 def __dir__() -> list[str]:

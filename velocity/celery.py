@@ -1,6 +1,6 @@
 """Celery on VelocityDB: a broker transport, a result backend and a scheduler for `celery beat`.
 
-Importing this module also registers the transport with kombu under the URL scheme `velocity`.
+Loading one of them also registers the transport with kombu under the URL scheme `velocity`.
 """
 
 from velocity.py.integrations.celery import ResultBackend, Scheduler, Transport

@@ -8,17 +8,17 @@ from pathlib import Path
 
 import pytest
 
-from velocity.py.language.aggregate.declared import STAGES
+from velocity.py.language.aggregate.registry import all_stages
 from velocity.py.language.aggregate.window_functions import WINDOW_FUNCTIONS
 from velocity.py.language.expressions.accumulators import ACCUMULATORS
-from velocity.py.language.expressions.families import OPERATORS
+from velocity.py.language.expressions.registry import all_operators
 
 ROOT = Path(__file__).parents[2]
 REGISTRIES = {
-    "stages": STAGES,
+    "stages": all_stages(),
     "accumulators": ACCUMULATORS,
     "windows": WINDOW_FUNCTIONS,
-    "expressions": OPERATORS,
+    "expressions": all_operators(),
 }
 
 

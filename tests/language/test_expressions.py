@@ -8,7 +8,7 @@ import pytest
 
 import velocity
 from support.models import language_expressions as cases
-from velocity.py.language.expressions.families import OPERATORS
+from velocity.py.language.expressions.registry import all_operators
 
 CASES = [(name, *case) for name, given in cases.EXPRESSIONS.items() for case in given]
 
@@ -48,7 +48,7 @@ def test_values(name, argument, wanted, some):
 
 
 def test_every_operator_has_a_case():
-    assert set(OPERATORS) == set(cases.EXPRESSIONS) | cases.RANDOM
+    assert set(all_operators()) == set(cases.EXPRESSIONS) | cases.RANDOM
     assert all(len(given) for given in cases.EXPRESSIONS.values())
 
 

@@ -10,7 +10,7 @@ import pytest
 import velocity
 from support.native_values import unusable_context
 from velocity import QueryError, SchemaError
-from velocity.py.language.expressions.registry import OPERATORS, load_operator
+from velocity.py.language.expressions.registry import all_operators
 
 DAY, NOON = date(2026, 1, 31), datetime(2026, 1, 31, 12)
 AWARE = NOON.replace(tzinfo=timezone.utc)
@@ -100,10 +100,9 @@ def test_errors(things, expression, message):
 
 @pytest.mark.slow
 def test_every_operator_returns_a_storable_value_or_raises_query_error(things):
-    load_operator("$unknown")  # loads all
     values = [D("-19.90"), D("0.00"), D("9" * 34 + "E+127"), D("1E-128"), D(f"1.{1:033}"), 0.5]
     values += [float("nan"), date.max, datetime.min, AWARE]
-    for name, arguments in product(OPERATORS, [*product(values), *product(values, values)]):
+    for name, arguments in product(all_operators(), [*product(values), *product(values, values)]):
         with suppress(QueryError):
             things.put("a", {"result": evaluate(things, {name: list(arguments)})})
     assert things["a"].version > 1000

@@ -7,7 +7,7 @@ import pytest
 import velocity
 from support.models.language_pipelines import PIPELINES, SALES, as_bag
 from velocity import QueryError
-from velocity.py.language.aggregate.declared import STAGES
+from velocity.py.language.aggregate.registry import all_stages
 
 OTHERS = {  # cases of their own, here or in tests/conformance/queries/test_aggregate.py
     "$match", "$project", "$addFields", "$group", "$sort", "$limit", "$skip", "$unwind", "$count", "$facet", "$lookup",
@@ -33,9 +33,8 @@ def test_results(name, db):
 
 
 def test_every_stage_has_a_case():
-    assert (
-        set(STAGES) == {name.split()[0] for name in PIPELINES if name.split()[0] in STAGES} | OTHERS
-    )
+    stages = set(all_stages())
+    assert stages == {name.split()[0] for name in PIPELINES} & stages | OTHERS
 
 
 @pytest.fixture

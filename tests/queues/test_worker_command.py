@@ -188,3 +188,16 @@ def test_invalid_input_creates_nothing(start, arguments, message):
     errors = worker.stderr.read()
     assert message in errors and ("Traceback" in errors) == ("broken" in message)
     assert worker.returncode == 2 and not Path("data").exists()
+
+
+def test_the_queue_may_be_a_lazy_import_of_the_handlers_module(start, monkeypatch):
+    monkeypatch.setenv("PYTHON_LAZY_IMPORTS", "all")
+    Path("app.py").write_text(
+        "import velocity\njobs = velocity.open('data', share=True).queue('jobs', keep=60)"
+    )
+    Path("tasks.py").write_text("from app import jobs\ndef double(job): return 2 * job.body")
+    with open_shared() as db:
+        jobs = db.queue("jobs", keep=60)
+        id, worker = jobs.put(21), start("tasks:double")
+        eventually(lambda: worker.poll() is not None or jobs.get(id).state == "done")
+        assert jobs.get(id).result == 42

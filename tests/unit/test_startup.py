@@ -1,16 +1,17 @@
 """What a short program imports. Each further module delays every start."""
 
+import pkgutil
 import subprocess
 import sys
+from importlib import import_module
 
 import pytest
 
 import velocity
 from support.waiting import DEADLINE
+from velocity.py.language import aggregate, expressions
 from velocity.py.language.aggregate import registry as stage_registry
-from velocity.py.language.aggregate.declared import FILES
 from velocity.py.language.expressions import registry as operator_registry
-from velocity.py.language.expressions.families import FAMILIES
 
 FIRST_USE = """
 import sys, typing, contextlib, enum, math, re, threading, weakref
@@ -91,9 +92,9 @@ GROUP = "{'$group': {'_id': '$n', 'sum': {'$sum': {'$add': ['$n', 1]}}}}"
 MODULES_MAX = {
     "import velocity": 18,
     "velocity.open": 42,
-    "jobs = velocity.open(sys.argv[1], storage_mode='persistent')['jobs']; jobs['a']": 25,
+    "jobs = velocity.open(sys.argv[1], storage_mode='persistent')['jobs']; jobs['a']": 23,
     "jobs.find_one({'n': 1}).id": 8,
-    f"jobs.aggregate([{{'$match': {{'n': 1}}}}, {GROUP}])": 50,
+    f"jobs.aggregate([{{'$match': {{'n': 1}}}}, {GROUP}])": 51,
 }
 
 
@@ -108,11 +109,13 @@ def test_each_first_call_imports_few_modules(tmp_path):
 
 
 def test_every_family_of_operators_and_stages_is_loaded_on_use():
-    def modules(found):
-        return {each.__name__.rpartition(".")[2] for each in found}
+    def families(package, registered):
+        for module in pkgutil.iter_modules(package.__path__):
+            import_module(f"{package.__name__}.{module.name}")
+        return {each.family for each in registered.values()}
 
-    assert set(operator_registry._FAMILIES) == modules(FAMILIES)
-    assert set(stage_registry._FAMILIES) == modules(FILES)
+    assert set(operator_registry._FAMILIES) == families(expressions, operator_registry.OPERATORS)
+    assert set(stage_registry._FAMILIES) == families(aggregate, stage_registry.STAGES)
 
 
 def test_public_names_are_listed_before_their_first_use():

@@ -101,6 +101,32 @@ def test_core_does_not_import_the_python_layer():
         assert not re.search(r"^\s*(c?import|from)\s+velocity\.py\b", text, re.MULTILINE)
 
 
+def test_no_import_is_for_its_side_effect():
+    """A lazy import whose name is never used does not run. One in a `try` block is never lazy."""
+    kept_for_pickles = {"NodeFailedError"}
+
+    def complaints(path):
+        lines = path.read_text(encoding="utf-8").splitlines()
+        return [
+            f"line {node.lineno}"
+            for node in tree(path).body
+            if isinstance(node, (ast.Import, ast.ImportFrom))
+            and "F401" in "".join(lines[node.lineno - 1 : node.end_lineno])
+            and {alias.name for alias in node.names} != kept_for_pickles
+        ]
+
+    assert_tidy(PYTHON, complaints)
+
+
+def test_one_function_calls_realloc():
+    def calls(path):
+        return len(re.findall(r"(?<!\w)(?:\w+_Re|re)alloc\(", path.read_text(encoding="utf-8")))
+
+    assert {name_of(path): calls(path) for path in SOURCES if calls(path)} == {
+        "velocity/_core/base/buffer.c": 1
+    }
+
+
 def test_python_layer_imports_only_allowed_core_modules():
     allowed = (
         "arguments",

@@ -1,11 +1,14 @@
 """Filters in MongoDB's query language, compiled once and evaluated on encoded documents."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, final
 
 def pattern_prefix(pattern: str | re.Pattern[str]) -> str:
     """Return the string that all matches of a str or a compiled pattern start with."""
+
+def set_operator_compiler(compiler: Callable[[str, Any, bool], Any]) -> None:
+    """Set the function that compiles a document operator, such as $expr, to a predicate."""
 
 def value_order(a: Any, b: Any) -> int:
     """Compare two values in the total order of all values. Return -1, 0 or 1."""

@@ -333,7 +333,7 @@ cdef class Filter:
             return 0
         if op not in DOCUMENT_OPERATORS:
             raise unknown_top_level_operator(op)
-        condition = DOCUMENT_OPERATORS[op](argument, names_native_types(self._names))
+        condition = compile_operator(op, argument, names_native_types(self._names))
         if op == "$expr" and not callable(argument):
             return self._expression(parent, argument, condition, depth)
         # A partial index rejects every filter that has a predicate, even an unused one.
@@ -388,7 +388,7 @@ cdef class Filter:
                 return 0
         node = self._add(parent, FILTER_DOCUMENT, 0)
         if condition is None:
-            condition = DOCUMENT_OPERATORS["$expr"](spec, names_native_types(self._names))
+            condition = compile_operator("$expr", spec, names_native_types(self._names))
         self.f.nodes[node].text = self._add_predicate(condition)
         code = condition.code()
         if code is not None:
@@ -417,7 +417,7 @@ cdef class Filter:
         if "." in left[1] or (other and "." in right[1]):
             self.f.needs_python = True
             self.f.nodes[node].order.text = self._add_predicate(
-                DOCUMENT_OPERATORS["$expr"]({op: sides}, names_native_types(self._names)))
+                compile_operator("$expr", {op: sides}, names_native_types(self._names)))
         return True
 
     cdef uint32_t _add_predicate(self, object condition) except? 0:
@@ -610,3 +610,14 @@ cdef Filter filter_new(object spec, vel_names *names, object owner):
     f._check(filter_open(&f.f, names))
     f._compile(spec)
     return f
+
+
+cdef object compile_operator = None
+
+
+def set_operator_compiler(compiler):
+    """Set the function that compiles the name and the argument of a document operator, with or
+    without native types, to a predicate.
+    """
+    global compile_operator
+    compile_operator = compiler

@@ -24,10 +24,7 @@ BITS = {  # name: (any one bit suffices, the bits must be set)
     "$bitsAnyClear": (True, False),
 }
 BIT_MAX = 1 << 20  # limit of bit positions
-
-# Operators on entire documents, registered by the Python layer. Each compiles its argument, with or
-# without native types, to a predicate.
-DOCUMENT_OPERATORS: dict[str, Callable[[Any, bool], Callable[[dict[str, Any]], Any]]] = {}
+DOCUMENT_OPERATORS = ("$expr", "$jsonSchema", "$sampleRate")  # the Python layer compiles them
 
 TEXT_SECONDS_MAX = 1.0  # for one pattern on one string
 TEXT_STEPS_MAX = 100_000  # steps that certainly take much less than that

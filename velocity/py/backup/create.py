@@ -232,9 +232,10 @@ def _belongs_to_sqlite(path: str) -> bool:
     """Whether reading the file could release this process's SQLite locks."""
     try:
         from velocity.py.runtime.sqlite_files import may_be_locked
+
+        return may_be_locked(path)
     except ImportError:  # Python was built without SQLite
         return False
-    return may_be_locked(path)
 
 
 def _check_chain(path: str, base: str) -> None:

@@ -18,7 +18,6 @@ from velocity._core.errors import MemoryLimitError, NotFoundError, VelocityError
 from velocity._core.filter import Filter
 from velocity._core.limits import Limits
 from velocity.py.embedded.indexes import ready_indexes
-from velocity.py.language import document_operators  # noqa: F401  # declares $expr and others
 from velocity.py.language.arguments import Sort, checked_filter, sort_of
 from velocity.py.language.id_field import names_id
 from velocity.py.language.projections import selection_of

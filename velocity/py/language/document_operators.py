@@ -10,7 +10,6 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import QueryError
-from velocity._core.filter_arguments import DOCUMENT_OPERATORS
 from velocity.py.runtime.deferred import Deferred
 from velocity.py.values.clock import random_fraction
 from velocity.py.values.ordering import is_number
@@ -58,4 +57,8 @@ def _sample_rate(spec: Any, _native_types: bool) -> Condition:
     return lambda _fields: random_fraction() < spec
 
 
-DOCUMENT_OPERATORS.update({"$expr": _expr, "$jsonSchema": _Schema, "$sampleRate": _sample_rate})
+COMPILERS: dict[str, Callable[[Any, bool], Condition]] = {
+    "$expr": _expr,
+    "$jsonSchema": _Schema,
+    "$sampleRate": _sample_rate,
+}

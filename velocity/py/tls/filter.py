@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+import _ssl
 import os
 import ssl
-import sys
 from typing import Any
 
 from velocity._core.engine import TLSFilter, load_openssl
@@ -21,7 +21,7 @@ def core_has_tls() -> bool:
     """Load the copy of OpenSSL that `ssl` uses, or else the system's. Return whether one loaded."""
     if (chosen := os.environ.get("VELOCITY_OPENSSL")) == "none":
         return False
-    own = getattr(sys.modules["_ssl"], "__file__", None)  # None: it is part of the program
+    own = getattr(_ssl, "__file__", None)  # None: it is part of the program
     paths = [chosen] if chosen else [own, *SYSTEM_OPENSSL]
     loaded = any(load_openssl(None if each is None else os.fsencode(each)) for each in paths)
     if chosen and not loaded:

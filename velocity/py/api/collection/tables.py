@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable
 from contextlib import closing
 from typing import TYPE_CHECKING, Any
 
-from velocity._core.engine import ColumnsBase, Scan, set_frame_builder
+from velocity._core.engine import ColumnsBase, Scan
 from velocity._core.limits import checked
 from velocity.py.api.collection.definition import Filter
 from velocity.py.api.collection.queries import CollectionQueries
@@ -28,10 +28,6 @@ if TYPE_CHECKING:
     from velocity.py.records.importing import ImportOptions, ImportReport, Paths
 else:
     bulk = Deferred(globals(), "velocity.py.api.writes.bulk")
-
-set_frame_builder(
-    lambda documents: load("velocity.py.api.dataframes.frames:of_documents")(documents)
-)
 
 
 class CollectionTables(CollectionQueries):

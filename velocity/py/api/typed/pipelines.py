@@ -78,11 +78,11 @@ def _stage(scope: Scope, name: str, argument: Any) -> Step:
 
 def _may_compare(name: str, argument: Any) -> bool:
     """False for a stage that only passes documents on, or that the collection will reject."""
-    from velocity.py.language.aggregate.declared import STAGES  # deferred: often unused
+    from velocity.py.language.aggregate.registry import load_stage  # deferred: often unused
 
     if name == "$merge" and is_object(argument):
         return "on" in argument or not isinstance(argument.get("whenMatched", ""), str)
-    return name in STAGES and name not in ("$limit", "$skip", "$sample", "$out", "$merge")
+    return load_stage(name) and name not in ("$limit", "$skip", "$sample", "$out", "$merge")
 
 
 def _set(scope: Scope, fields: Any) -> Step:

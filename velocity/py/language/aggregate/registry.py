@@ -143,6 +143,16 @@ STAGES: dict[str, StageDefinition] = {}  # those of the families that have been 
 _FAMILIES = ("stages", "reshape", "group", "lookup", "outputs", "window", "densify")
 
 
+def load_stage(name: Any) -> bool:
+    """Return whether a stage exists."""
+    return load(name, STAGES, "velocity.py.language.aggregate", _FAMILIES)
+
+
+def all_stages() -> Mapping[str, StageDefinition]:
+    load_stage("")  # the search for an unknown name loads every family
+    return STAGES
+
+
 def stage(name: str, argument: str, *, in_updates: bool = False) -> Callable[[Any], Any]:
     """Register a stage: a function or class that is called with the context and the argument."""
 
@@ -183,12 +193,10 @@ def source_of(stage: Stage) -> list[tuple[str, Any]]:
 
 
 def _check_name(context: Context, name: Any) -> None:
-    exists = load(name, STAGES, "velocity.py.language.aggregate", _FAMILIES)
+    exists = load_stage(name)
     if exists and (context.database or STAGES[name].in_updates):
         return
-    from velocity.py.language.aggregate.declared import STAGES as ALL
-
-    known = [name for name, each in ALL.items() if each.in_updates or context.database]
+    known = [name for name, each in all_stages().items() if each.in_updates or context.database]
     if not exists:
         context.fail(unknown_name("stage", name, known))
     context.fail(f"{name} is not allowed in {context.within}: expected one of {', '.join(known)}")

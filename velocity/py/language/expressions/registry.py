@@ -47,6 +47,11 @@ def load_operator(name: str) -> bool:
     return load(name, OPERATORS, "velocity.py.language.expressions", _FAMILIES)
 
 
+def all_operators() -> Mapping[str, Operator]:
+    load_operator("")
+    return OPERATORS
+
+
 def _declare(name: str, arguments: str, function: Callable[..., Any], compile: Compile) -> None:
     description = (inspect.getdoc(function) or "").replace("\n", " ")
     family = function.__module__.rpartition(".")[2]

@@ -15,7 +15,6 @@ from velocity._core.filter import Filter
 from velocity.py.api.writes.batched_writes import restricted
 from velocity.py.external.primitives import Record
 from velocity.py.external.stage import check_sort
-from velocity.py.language import document_operators  # noqa: F401  # declares $expr and others
 from velocity.py.language.arguments import Sort
 from velocity.py.language.expressions.sort import sorted_first
 from velocity.py.language.id_field import ID, names_id

@@ -176,8 +176,11 @@ def _imported_queue(options: argparse.Namespace) -> Any:
         with _loading(options.queue_from):
             return source() if callable(source) and not is_async(source) else source
     module = options.handler.partition(":")[0]
+    loaded = sys.modules[module]
+    with _loading(options.handler):  # unlike `vars`, getattr resolves a lazy import
+        values = [getattr(loaded, name) for name in list(vars(loaded))]
     # Not isinstance, which would evaluate lazy proxies.
-    queues = {each for each in vars(sys.modules[module]).values() if issubclass(type(each), Queue)}
+    queues = {each for each in values if issubclass(type(each), Queue)}
     if len(queues) != 1:
         raise InputError(
             f"module {module} must have one queue among its variables, got {len(queues)}. Pass "

@@ -11,9 +11,9 @@ from typing import Any, NamedTuple
 from velocity._core.errors import VelocityError
 from velocity._core.filter_arguments import DOCUMENT_OPERATORS, FIELD_OPERATORS
 from velocity.py.api.database import VelocityDB
-from velocity.py.language.aggregate.declared import STAGES
+from velocity.py.language.aggregate.registry import all_stages
 from velocity.py.language.expressions.accumulators import ACCUMULATORS
-from velocity.py.language.expressions.families import OPERATORS as EXPRESSIONS
+from velocity.py.language.expressions.registry import all_operators
 from velocity.py.language.operators import UPDATE_OPERATORS
 from velocity.py.tools.cli.common.arguments import Parser
 from velocity.py.tools.cli.utilities.shell_words import JSON_TOKEN, Word, words_of
@@ -24,7 +24,7 @@ SAMPLE = 100  # the documents whose fields are offered, and the ids
 _FILTERS = (*FIELD_OPERATORS, "$and", "$or", "$nor", *DOCUMENT_OPERATORS)
 _OPERATORS = {
     "update": (*UPDATE_OPERATORS, "$each"),
-    "pipeline": (*STAGES, *ACCUMULATORS, *EXPRESSIONS),
+    "pipeline": (*all_stages(), *ACCUMULATORS, *all_operators()),
 }
 _IDENTIFIER = re.compile(r"[A-Za-z_$][\w$]*", re.ASCII)
 
