@@ -90,14 +90,16 @@ def poll():
     while not (taken := queue.claim()):
         pass
     threading.Event().wait()
-threading.Thread(target=poll, daemon=True).start()
+for _ in range(int(sys.argv[2])):
+    threading.Thread(target=poll, daemon=True).start()
 """
 
 
-def test_nor_does_a_daemon_thread_that_polls_an_embedded_queue(tmp_path):
+@pytest.mark.parametrize("threads", [1, 16])  # of many, some are in the middle of a claim
+def test_nor_does_a_daemon_thread_that_polls_an_embedded_queue(tmp_path, threads):
     with velocity.open(tmp_path) as db:
         id = db.queue("jobs").put(1)
-    command = [sys.executable, "-c", POLLING_DAEMON, tmp_path]
+    command = [sys.executable, "-c", POLLING_DAEMON, tmp_path, str(threads)]
     # The interpreter leaks the state of daemon threads.
     env = environment_for(sys.executable) | {"ASAN_OPTIONS": "detect_leaks=0"}
     subprocess.run(command, env=env, timeout=DEADLINE, check=True)

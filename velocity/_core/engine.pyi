@@ -1692,6 +1692,9 @@ class QueueStateBase:
     jobs: Any
     listeners: Any
     token_range: int
+    running_claims: int
+    def count_claims(self, change: int) -> None:
+        """Add to `running_claims` atomically."""
     def claim_token(self) -> int:
         """Return a random token. If `token_range` is set, it is one of the 2^32 from there on."""
 

@@ -277,6 +277,11 @@ cdef class QueueStateBase:
     cdef public str _worker
     cdef public set listeners
     cdef public int64_t token_range  # see `claim_token`
+    cdef public Py_ssize_t running_claims
+
+    cpdef count_claims(self, Py_ssize_t change):
+        with cython.critical_section(self):
+            self.running_claims += change
 
     cpdef int64_t claim_token(self) except -1:
         return self.token_range + (new_token() & 0xFFFFFFFF) if self.token_range else new_token()

@@ -76,19 +76,24 @@ cdef class QueueBase:
         return id if calls.apply_event(job_event(EVENT_PUT, 0, 0, 0, 0), ((id, fields),)) else None
 
     def claim(self, topics=None, *, wait=0, lease=None, renew=True, **unknown):
-        cdef double granted
-        cdef int64_t token
+        cdef double granted = 0
+        cdef int64_t token = 0
         cdef QueueStateBase state = self._state
         cdef QueueCalls calls = state.calls()
-        with cython.critical_section(state):
-            renewer = state._renewer
+        cdef list taken = None
         if (calls is not None and lease is None and (topics is None or is_plain_topic(topics))
                 and (wait is None or (type(wait) is int or type(wait) is float) and wait >= 0)
-                and renew is True and renewer is not None and not state.listeners
-                and not unknown):
-            granted, token = clock_steady_ns() / 1e9, state.claim_token()
-            taken = calls.take_new(() if topics is None else (topics,), 1, self._lease,
-                                   self._max_attempts, token, state._worker, True)
+                and renew is True and not state.listeners and not unknown):
+            state.count_claims(1)
+            try:
+                with cython.critical_section(state):
+                    renewer = state._renewer
+                if renewer is not None:
+                    granted, token = clock_steady_ns() / 1e9, state.claim_token()
+                    taken = calls.take_new(() if topics is None else (topics,), 1, self._lease,
+                                           self._max_attempts, token, state._worker, True)
+            finally:
+                state.count_claims(-1)
             if taken is not None and len(taken) > 3:
                 return new_jobs(self._job_class, self, state, self._keep, taken, token, granted,
                                 renewer)[0]

@@ -40,6 +40,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
+_CLAIM_WAIT = 1.0  # seconds, at exit
 _STATES_AFTER = {
     events.DONE: ["done"],
     events.RETRY: ["delayed", "ready", "dead"],
@@ -86,6 +87,7 @@ class QueueState(QueueStateBase):
             self._stop_renewal.detach()
         self._store = self._renewal = self._renewer = self._stop_renewal = None
         self._is_prepared = False
+        self.running_claims = 0
         self.token_range = 0  # by which a supervisor recognizes the claims of this process
         self._enabled: set[bool] = set()  # the arguments `keys` of require_rules so far
         self._worker = f"{os.uname().nodename[:200]}:{os.getpid()}".encode(
@@ -127,9 +129,16 @@ class QueueState(QueueStateBase):
             return self._renewal.renewer
 
     def release_leases(self) -> None:
-        """Stop the renewals, and give up their leases."""
+        """Give up the leases at exit. A claim that a daemon thread has begun would take one of
+        their jobs, so wait for it first."""
         detect_fork()
-        self._renewer = None
+        self._renewer, end = None, time.monotonic() + _CLAIM_WAIT
+        while self.running_claims > 0 and time.monotonic() < end:
+            time.sleep(0.001)
+        self._stop_renewals()
+
+    def _stop_renewals(self) -> None:
+        """This gives up their leases."""
         if self._stop_renewal is not None and (pending := self._stop_renewal.detach()):
             pending[1]()  # the finalizer itself does nothing once the interpreter exits
 
@@ -160,7 +169,7 @@ class QueueState(QueueStateBase):
             self._store = self._renewal = self._renewer = None
         for limits in self._waits.copy():
             limits.cancel()
-        self.release_leases()
+        self._stop_renewals()
         if store is not None:
             store.close()
 
@@ -170,24 +179,32 @@ class QueueState(QueueStateBase):
         self, topics: Sequence[str], count: int, lease: int, max_attempts: int
     ) -> tuple[int, Taken]:
         """Return the token and the jobs."""
-        if is_exiting_daemon():  # it would take the released jobs, and waste an attempt of each
-            count = 0
-        store, token = self.store, self.claim_token()
-        request = ClaimRequest(topics, count, lease, max_attempts, token, False, self._worker)
+        self.count_claims(1)
+        try:
+            if is_exiting_daemon():  # it would take the released jobs, and waste an attempt of each
+                count = 0
+            token = self.claim_token()
+            request = ClaimRequest(topics, count, lease, max_attempts, token, False, self._worker)
+            taken = self._take(request)
+        finally:
+            self.count_claims(-1)
+        if self.listeners and count:
+            for listener in self.listeners.copy():
+                listener(topics, len(taken.jobs) < count)
+        return token, taken
+
+    def _take(self, request: ClaimRequest) -> Taken:
+        store = self.store
         while True:
             try:
                 taken = store.take(request)
             except UnavailableError as error:
                 taken = resend_after(error, store.take, request._replace(resent=True))
             if taken is not None:
-                break
+                return taken
             before_commit_wait()
             enqueue_due(store)
             request = request._replace(checks_schedules=False)
-        if self.listeners and count:
-            for listener in self.listeners.copy():
-                listener(topics, len(taken.jobs) < count)
-        return token, taken
 
     def promote(self) -> None:
         """Make due jobs ready, and enqueue those of due schedules."""
