@@ -128,6 +128,19 @@ def test_resumed_cursors_equal_the_embedded_engine(cluster, db, indexes):
             assert len({d.id for d in found} & {d.id for d in ours.find(case[0])}) == len(found)
 
 
+@pytest.mark.parametrize("sort", [None, "x", "-x"])
+def test_a_resumed_cursor_repeats_no_list_that_matches_a_later_range(cluster, db, sort):
+    items = db.create_collection(f"lists{sort}")
+    items.create_index("x")
+    items.put_many(
+        (id, {"x": [-1, n % 3, 5] if n % 7 else [n % 3]}) for n, id in enumerate(IDS[:300])
+    )
+    cursor = items.cursor({"x": {"$gte": 0}}, sort, batch_size=20)
+    found = cursor.fetchmany(30)
+    assert cluster.lose_cursors()
+    assert sorted(each.id for each in [*found, *cursor]) == IDS[:300]
+
+
 @pytest.mark.parametrize("sort", [["-at", "_id"], ["at", "-tie"]], ids=str)
 def test_an_index_on_the_first_field_limits_a_sort(cluster, events, sort):
     wanted = sorted(IDS, reverse=sort[0] == "-at")

@@ -147,6 +147,12 @@ def test_the_search_of_a_write_outlasts_its_snapshot(forgetful):
     with velocity.connect(forgetful, timeout=TIMEOUT) as db:
         things = filled(db)
         move = mover(things)
-        with in_each_cursor(lambda: (move(), outlast_snapshots(things))) as cursors:
+
+        def in_the_search():
+            if len(cursors) <= 2:  # later ones belong to the batches
+                move()
+                outlast_snapshots(things)
+
+        with in_each_cursor(in_the_search) as cursors:
             assert things.update_where(INEXACT, {"$inc": {"updates": 1}}, batch_size=50) == COUNT
-        assert len(cursors) == 2 and things.count({"updates": 1}) == COUNT
+        assert len(cursors) >= 2 and things.count({"updates": 1}) == COUNT

@@ -27,17 +27,18 @@ _CLASSES: list[Stored] = [
 
 
 class Range(NamedTuple):
-    """Of the matches of `conditions`, those whose key starts with `prefix` and exceeds `after`."""
+    """Of the matches of `conditions`, those that follow the position and whose key starts with
+    `prefix`. Without a prefix, all of them."""
 
     conditions: list[Stored]
-    prefix: bytes = b""
-    after: bytes = b""
+    prefix: bytes | None = None
 
-    def has(self, record: Record, order: Sort) -> bool:
-        if not self.after:
+    def has(self, record: Record, order: Sort, position: Record | None) -> bool:
+        """`position` is the last record so far, which may be that of an earlier range."""
+        if self.prefix is None or position is None:
             return True
         key = key_of(record, order)
-        return key > self.after and key.startswith(self.prefix)
+        return key.startswith(self.prefix) and key > key_of(position, order)
 
 
 def ranges_after(
@@ -55,12 +56,12 @@ def ranges_after(
         path, direction = order[len(ties)]
         stored, after = encode_path(path), "$gt" if direction > 0 else "$lt"
         value = value_of(position, path)
-        keys = key_of(position, order[: len(ties)]), key_of(position, order)
+        prefix = key_of(position, order[: len(ties)])
         if path == ID:
-            yield Range([*ties, {ID: {after: value}}], *keys)
+            yield Range([*ties, {ID: {after: value}}], prefix)
             return
         if value == []:  # no condition selects what follows it
-            yield Range(ties, *keys)
+            yield Range(ties, prefix)
             return
         if type(value) is list:
             value = (min if direction > 0 else max)(value, key=order_key)
@@ -70,13 +71,13 @@ def ranges_after(
             equal = {"$or": [equal, *outer_lists(stored)]}
         yield from within([*ties, equal])
         if rank > _NAN:
-            yield Range([*ties, {stored: {after: operand}}], *keys)
+            yield Range([*ties, {stored: {after: operand}}], prefix)
         # No index has bounds for the other classes, and most fields have only one.
         if (last := last_of(ties)) is None or _class_of(value_of(last, path)) != rank:
             passed = _CLASSES[: rank + 1] if direction > 0 else _CLASSES[rank:]
             others = {"$nor": [{stored: each} for each in passed]}
             # A position also matches null if another element of its list is an object.
-            yield Range(ties if has_position(path) else [*ties, others], *keys)
+            yield Range(ties if has_position(path) else [*ties, others], prefix)
 
     return within([])
 

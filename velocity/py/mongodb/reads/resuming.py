@@ -150,7 +150,7 @@ class _Walk:
                 count += 1
                 if not is_sorted_alike(record, order):
                     raise MisorderedError
-                if range.has(record, order):
+                if range.has(record, order, self.position):
                     yield record
         return count
 
