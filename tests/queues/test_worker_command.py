@@ -195,7 +195,9 @@ def test_the_queue_may_be_a_lazy_import_of_the_handlers_module(start, monkeypatc
     Path("app.py").write_text(
         "import velocity\njobs = velocity.open('data', share=True).queue('jobs', keep=60)"
     )
-    Path("tasks.py").write_text("from app import jobs\ndef double(job): return 2 * job.body")
+    Path("tasks.py").write_text(
+        "import winreg\nfrom app import jobs\ndef double(job): return 2 * job.body"
+    )
     with open_shared() as db:
         jobs = db.queue("jobs", keep=60)
         id, worker = jobs.put(21), start("tasks:double")

@@ -10,9 +10,10 @@ import signal
 import sys
 import time
 import traceback
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
+from types import ModuleType
 from typing import Any, NoReturn, TypeVar
 
 from velocity._core.errors import UnavailableError, VelocityError
@@ -176,17 +177,28 @@ def _imported_queue(options: argparse.Namespace) -> Any:
         with _loading(options.queue_from):
             return source() if callable(source) and not is_async(source) else source
     module = options.handler.partition(":")[0]
-    loaded = sys.modules[module]
-    with _loading(options.handler):  # unlike `vars`, getattr resolves a lazy import
-        values = [getattr(loaded, name) for name in list(vars(loaded))]
-    # Not isinstance, which would evaluate lazy proxies.
-    queues = {each for each in values if issubclass(type(each), Queue)}
+    queues = _queues_among(vars(sys.modules[module]).values())
+    if not queues:
+        with _loading(options.handler):
+            queues = _queues_among(_with_lazy_imports(sys.modules[module]))
     if len(queues) != 1:
         raise InputError(
             f"module {module} must have one queue among its variables, got {len(queues)}. Pass "
             "--queue NAME or --queue-from MODULE:NAME"
         )
     return queues.pop()
+
+
+def _queues_among(values: Iterable[Any]) -> set[Queue]:
+    """Not by isinstance, which would evaluate lazy proxies."""
+    return {each for each in values if issubclass(type(each), Queue)}
+
+
+def _with_lazy_imports(module: ModuleType) -> Iterator[Any]:
+    """Yield the values of a module's variables. Unlike `vars`, getattr runs a lazy import."""
+    for name in list(vars(module)):
+        with suppress(ImportError):  # it may be optional
+            yield getattr(module, name)
 
 
 def _checked_queue(options: argparse.Namespace, queue: Any) -> Queue:
