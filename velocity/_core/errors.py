@@ -296,8 +296,8 @@ def database_closed() -> DatabaseClosedError:
 def snapshot_revoked(cause: str) -> HistoryLostError:
     return HistoryLostError(
         f"the snapshot was revoked because {cause}",
-        remedy="Repeat the call, or open a new snapshot or cursor. For a long pass that need not "
-        "see one state, use scan",
+        remedy="Repeat the read with a new snapshot or cursor. If it exceeded a limit, raise that, "
+        "or use scan, which reads live data",
     )
 
 
