@@ -57,7 +57,7 @@ def check(target: str, sources: list[Path], directory: Path) -> str:
         return errors(target, *FLAGS, "-c", source, "-o", directory / name)
 
     (canary := directory / "canary.c").write_text(CANARY)
-    if "undeclared function 'on_exit'" not in (found := compile(canary)):
+    if "undeclared identifier 'on_exit'" not in (found := compile(canary)):
         return f"{target}: the canary's error was not reported\n{found}"
     with ThreadPoolExecutor(os.cpu_count()) as pool:
         found = "".join(pool.map(compile, sources))
