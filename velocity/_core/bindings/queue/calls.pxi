@@ -279,7 +279,11 @@ cdef class QueueStateBase:
     cdef public int64_t token_range  # see `claim_token`
     cdef public Py_ssize_t running_claims
 
-    cpdef count_claims(self, Py_ssize_t change):
+    def count_claims(self, Py_ssize_t change):
+        self.add_claims(change)
+
+    @cython.final
+    cdef inline void add_claims(self, Py_ssize_t change) noexcept:
         with cython.critical_section(self):
             self.running_claims += change
 

@@ -84,7 +84,7 @@ cdef class QueueBase:
         if (calls is not None and lease is None and (topics is None or is_plain_topic(topics))
                 and (wait is None or (type(wait) is int or type(wait) is float) and wait >= 0)
                 and renew is True and not state.listeners and not unknown):
-            state.count_claims(1)
+            state.add_claims(1)
             try:
                 with cython.critical_section(state):
                     renewer = state._renewer
@@ -93,7 +93,7 @@ cdef class QueueBase:
                     taken = calls.take_new(() if topics is None else (topics,), 1, self._lease,
                                            self._max_attempts, token, state._worker, True)
             finally:
-                state.count_claims(-1)
+                state.add_claims(-1)
             if taken is not None and len(taken) > 3:
                 return new_jobs(self._job_class, self, state, self._keep, taken, token, granted,
                                 renewer)[0]
