@@ -20,7 +20,7 @@ import sysconfig
 import time
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor, as_completed
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import NamedTuple
 
@@ -247,7 +247,7 @@ class BuildCache:
         try:
             last = json.loads(record.read_text())
             self.digests[output] = digest(output)
-        except (FileNotFoundError, ValueError):  # never built, or interrupted
+        except FileNotFoundError, ValueError:  # never built, or interrupted
             return False
         return last["settings"] == settings and last["files"].items() <= self.digests.items()
 
@@ -402,7 +402,7 @@ def sbom(distribution):
         )
         parts.append(part(name, description=description, scope=component.ComponentScope(scope)))
     built = float(os.environ.get("SOURCE_DATE_EPOCH", time.time()))
-    header = bom.BomMetaData(component=root, timestamp=datetime.fromtimestamp(built, timezone.utc))
+    header = bom.BomMetaData(component=root, timestamp=datetime.fromtimestamp(built, UTC))
     document = bom.Bom(components=parts, metadata=header)
     document.register_dependency(root, parts)
     return JsonV1Dot6(document).output_as_string(indent=2)

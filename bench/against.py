@@ -5,8 +5,6 @@ same operations in interleaved blocks, so other load on the machine affects both
 the median of the per-round ratios.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import statistics

@@ -6,8 +6,6 @@ The worker prints "ready" and the names of the rows. It replies to each line "RO
 the CPU nanoseconds per operation of that row. Only the rows of both versions are compared.
 """
 
-from __future__ import annotations
-
 import gc
 import sys
 import tempfile

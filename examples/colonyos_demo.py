@@ -3,8 +3,6 @@
 Usage: python examples/colonyos_demo.py
 """
 
-from __future__ import annotations
-
 from velocity import Config
 from velocity.colonyos import (
     Colony,

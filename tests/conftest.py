@@ -1,7 +1,5 @@
 """Fixtures of the whole suite: databases in every storage mode, verified at teardown."""
 
-from __future__ import annotations
-
 import faulthandler
 import gc
 import os

@@ -6,8 +6,6 @@ The `ziglang` package has clang and the system headers of these platforms. Pytho
 those of the running interpreter. Cython's output is taken from the last build.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

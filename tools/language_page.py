@@ -6,8 +6,6 @@ Each table replaces the text between <!-- NAME --> and <!-- end -->. Operators w
 and description share a row. tests/docs/test_language_page.py checks that the page is up to date.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 import textwrap

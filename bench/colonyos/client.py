@@ -1,7 +1,5 @@
 """A minimal ColonyOS client that signs with libsecp256k1 and keeps its connection."""
 
-from __future__ import annotations
-
 import json
 import secrets
 from base64 import b64decode, b64encode

@@ -6,7 +6,7 @@ statements that are used repeatedly.
 
 import json
 from concurrent.futures import ProcessPoolExecutor
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from multiprocessing import get_context
 from typing import Any
 
@@ -93,7 +93,7 @@ class Postgres:
     def mark_successful(self, processid: str) -> None:
         row = self.execute(BY_ID, (processid,)).fetchone()
         assert row is not None and self._process(row)["state"] == 1
-        self.execute(MARK, (datetime.now(timezone.utc), processid))
+        self.execute(MARK, (datetime.now(UTC), processid))
         self.execute(ATTRIBUTE_STATE, (2, processid))
 
     def load(self, numbers: range) -> None:
@@ -120,8 +120,8 @@ class Postgres:
 
 def values_of(process: Process) -> tuple[Any, ...]:
     """Return the columns of a process, in the order of INSERT."""
-    given, now = process.spec, datetime.now(timezone.utc)
-    conditions, zero = given.conditions, datetime(1, 1, 1, tzinfo=timezone.utc)
+    given, now = process.spec, datetime.now(UTC)
+    conditions, zero = given.conditions, datetime(1, 1, 1, tzinfo=UTC)
     priority_time = int(now.timestamp() * 1e9) - given.priority * DAY_NS
     return (
         process.processid,

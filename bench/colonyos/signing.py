@@ -1,7 +1,5 @@
 """Signs with the binding of libsecp256k1 that the extra `colonyos` installs."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from functools import partial

@@ -3,12 +3,9 @@
 from collections.abc import Callable
 from concurrent.futures import ProcessPoolExecutor
 from multiprocessing import get_context
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
-def isolated(function: Callable[..., T], *arguments: object) -> T:
+def isolated[T](function: Callable[..., T], *arguments: object) -> T:
     """Call a module-level function. Its arguments and result must be picklable."""
     # A forked process would inherit this process's memory.
     with ProcessPoolExecutor(1, mp_context=get_context("spawn")) as pool:

@@ -6,7 +6,7 @@ from pathlib import Path
 def _status(path: Path) -> dict[str, str]:
     try:
         return dict(line.split(":", 1) for line in path.read_text().splitlines())
-    except (FileNotFoundError, ProcessLookupError):  # the process has exited
+    except FileNotFoundError, ProcessLookupError:  # the process has exited
         return {}
 
 

@@ -59,7 +59,7 @@ class Redis(PackedPeer):
                 with closing(Client(socket)) as probe:
                     probe.call("PING")
                 return Client(socket)
-            except (OSError, hiredis.ReplyError):  # not listening yet, or still loading
+            except OSError, hiredis.ReplyError:  # not listening yet, or still loading
                 if self.server.poll() is not None or time.monotonic() > deadline:
                     raise
                 time.sleep(0.001)

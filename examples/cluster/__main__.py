@@ -1,7 +1,5 @@
 """Run jobs on a three-node cluster, kill the leader halfway through, and verify the result."""
 
-from __future__ import annotations
-
 import argparse
 import queue
 import socket

@@ -5,8 +5,6 @@ for each acknowledged job, and `end` when no jobs are left. It shuts down when i
 is closed.
 """
 
-from __future__ import annotations
-
 import sys
 import threading
 

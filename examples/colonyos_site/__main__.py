@@ -3,8 +3,6 @@
 Usage: python -m examples.colonyos_site
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -3,8 +3,6 @@
 It reads COLONIES_SERVER_HOST, COLONIES_SERVER_PORT, COLONIES_COLONY_NAME and COLONIES_PRVKEY.
 """
 
-from __future__ import annotations
-
 from pycolonies import ColoniesConnectionError, colonies_client
 
 TYPE = "calculator"

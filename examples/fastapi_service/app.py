@@ -4,7 +4,7 @@ import asyncio
 import os
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Annotated
 
 from fastapi import Depends, FastAPI, HTTPException, Path, Query, Request
@@ -106,7 +106,7 @@ async def ship_next_order(shop: Shop) -> Order:
 @app.get("/revenue/{year}")
 async def monthly_revenue(year: Annotated[int, Path(ge=1, le=9998)], shop: Shop) -> list[Revenue]:
     """Sum the billed orders by the month, in UTC, in which they were placed."""
-    start, end = (datetime(each, 1, 1, tzinfo=timezone.utc) for each in (year, year + 1))
+    start, end = (datetime(each, 1, 1, tzinfo=UTC) for each in (year, year + 1))
     billed = {"state": {"$in": ["invoiced", "shipped"]}, "placed": {"$gte": start, "$lt": end}}
     month = {"$dateToString": {"date": "$placed", "format": "%Y-%m"}}
     amount = {"$multiply": ["$items.price", "$items.quantity"]}

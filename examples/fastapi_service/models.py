@@ -1,6 +1,6 @@
 """The models. FastAPI validates requests with them, and the database stores them."""
 
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from decimal import Decimal
 from typing import Annotated, Literal
 
@@ -38,7 +38,7 @@ class Order(NewOrder):
     id: str = ""  # reads fill in `id` and `version`
     version: int = 0
     state: State = "placed"
-    placed: datetime = Field(default_factory=lambda: datetime.now(timezone.utc))
+    placed: datetime = Field(default_factory=lambda: datetime.now(UTC))
 
 
 class Invoice(BaseModel):

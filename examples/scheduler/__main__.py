@@ -1,7 +1,5 @@
 """Run jobs, a workflow, deadlines, a cron and a generator, and verify the results."""
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

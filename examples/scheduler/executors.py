@@ -4,8 +4,6 @@ assign_process assigns each process to exactly one executor, so executors need n
 coordination.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Mapping
@@ -129,7 +127,7 @@ class AsyncExecutor:
         try:
             job = self._jobs[process.spec.funcname](process)
             output = await asyncio.wait_for(job, seconds if seconds > 0 else None)
-        except asyncio.TimeoutError:
+        except TimeoutError:
             pass  # the server fails or requeues the process, depending on maxretries
         except Exception as error:  # any exception fails the process
             fail(self._db, process, error)

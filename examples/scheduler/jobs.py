@@ -3,8 +3,6 @@
 An executor calls the function that the process specifies. An exception fails the process.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """A one-line progress bar."""
 
-from __future__ import annotations
-
 import sys
 import threading
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The scheduler's periodic tasks, which run several times per second."""
 
-from __future__ import annotations
-
 import threading
 
 from velocity.colonyos import ColonyOSAdapter

@@ -4,8 +4,6 @@ One thread reads the change stream of the `processes` collection and counts the 
 reads the count before it queries, and then waits for a higher count, so it cannot miss a change.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Load an embedded database, copy it to a sharded MongoDB, and run one program on both."""
 
-from __future__ import annotations
-
 import argparse
 import signal
 import sys

@@ -1,7 +1,5 @@
 """Runs real MongoDB deployments on the loopback interface, for the demo and the tests."""
 
-from __future__ import annotations
-
 import shutil
 import socket
 import subprocess

@@ -4,8 +4,6 @@ velocity.connect("sqlite:///var/lib/app.db") opens an absolute path, and "sqlite
 relative one.
 """
 
-from __future__ import annotations
-
 import os
 import sqlite3
 import threading

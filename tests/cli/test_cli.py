@@ -1,7 +1,5 @@
 """The commands: their output, the data that they store, exit codes and one-line errors."""
 
-from __future__ import annotations
-
 import errno
 import json
 import os

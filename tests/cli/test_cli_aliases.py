@@ -1,7 +1,5 @@
 """Names and abbreviations of release 0.1.0 keep working, but only current names are shown."""
 
-from __future__ import annotations
-
 import io
 import json
 import sys

@@ -1,7 +1,5 @@
 """The backup, restore and repair commands, and commands on a directory that a program shares."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

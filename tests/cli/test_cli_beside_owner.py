@@ -1,7 +1,5 @@
 """Commands with -d reach the process that owns the directory, and report only its figures."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,14 +1,12 @@
 """`velocity cluster init-certs`: creating and renewing certificates."""
 
-from __future__ import annotations
-
 import shutil
 import socket
 import ssl
 import subprocess
 import sys
 from contextlib import contextmanager
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from cryptography import x509
@@ -175,7 +173,7 @@ def test_both_tools_make_equivalent_certificates_and_share_a_ca(first, second, t
 
 def write_foreign_ca(directory, key, key_id, encryption):
     """Write an expired CA with a name of several parts."""
-    name, now = x509.Name.from_rfc4514_string("OU=Ops,O=Caf\u00e9,C=SE"), datetime.now(timezone.utc)
+    name, now = x509.Name.from_rfc4514_string("OU=Ops,O=Caf\u00e9,C=SE"), datetime.now(UTC)
     builder = x509.CertificateBuilder(
         name, name, key.public_key(), 1, now - timedelta(days=2), now - timedelta(days=1)
     )

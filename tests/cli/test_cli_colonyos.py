@@ -1,12 +1,10 @@
 """The settings of `velocity colonyos serve`, and the errors that stop it before it serves."""
 
-from __future__ import annotations
-
 import os
 import socket
 import sys
 from dataclasses import replace
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -67,7 +65,7 @@ def options_of(flags=""):
         ("ALLOW_EXECUTOR_REREGISTER=T", "", {"allow_reregistration": True}),
         ("VERBOSE=true", "", {"verbose": True}),
         ("VERBOSE=false", "--verbose", {"verbose": True}),
-        ("TZ=", "", {"zone": timezone.utc}),
+        ("TZ=", "", {"zone": UTC}),
     ],
 )
 def test_flags_override_variables(export, variables, flags, expected):

@@ -1,7 +1,5 @@
 """The completion scripts work in each shell."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

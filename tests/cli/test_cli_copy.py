@@ -1,7 +1,5 @@
 """The command copy: its output, exit codes, signals, and resuming after SIGKILL."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

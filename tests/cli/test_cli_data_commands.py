@@ -1,7 +1,5 @@
 """index, rename, update, search and watch, on a directory and through a server."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """A number on the command line is a decimal, with all its digits, if its field holds decimals."""
 
-from __future__ import annotations
-
 import io
 import shlex
 import sys

@@ -1,7 +1,5 @@
 """--help is complete, and its examples work."""
 
-from __future__ import annotations
-
 import argparse
 import io
 import re

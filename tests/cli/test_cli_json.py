@@ -1,7 +1,5 @@
 """With --json, every command that has output prints JSON and nothing else."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

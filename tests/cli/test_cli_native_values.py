@@ -1,7 +1,5 @@
 """Decimals, dates and naive datetimes in the data commands and the shell."""
 
-from __future__ import annotations
-
 import io
 import json
 import sys

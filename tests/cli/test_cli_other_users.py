@@ -1,7 +1,5 @@
 """After root runs a command that writes, the user who owns the database can still use it."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

@@ -1,13 +1,11 @@
 """find, count, aggregate, collections and drop: JSON lines in a pipe, tables on a terminal."""
 
-from __future__ import annotations
-
 import io
 import json
 import re
 import subprocess
 import sys
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 
@@ -147,7 +145,7 @@ def test_a_table_in_an_encoding_without_line_characters(renderer, monkeypatch):
 
 def test_cells_are_readable_and_aligned(renderer, capsys, monkeypatch):
     monkeypatch.setenv("COLUMNS", "100")
-    time = datetime(2024, 2, 29, 12, tzinfo=timezone.utc)
+    time = datetime(2024, 2, 29, 12, tzinfo=UTC)
     rows = [{"id": "[b]x[/b] :cat:", "n": 2**62, "at": time}, {"id": "東京", "n": 5, "at": [time]}]
     print_rows(rows, leading=[{"id": "a"}, {"id": "\x1b[2J"}])
     assert [line.rstrip() for line in capsys.readouterr().out.splitlines()] == [

@@ -1,7 +1,5 @@
 """velocity queue: its figures, its changes, and what it leaves untouched."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

@@ -1,7 +1,5 @@
 """Read commands write no file, so root can run them without changing another user's database."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

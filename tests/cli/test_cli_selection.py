@@ -1,7 +1,5 @@
 """Every command takes its data directory with -d, and its collection with -c."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

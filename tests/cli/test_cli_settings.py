@@ -1,7 +1,5 @@
 """Flags override the config file, which overrides the environment, which overrides the defaults."""
 
-from __future__ import annotations
-
 import itertools
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The shell: its syntax, tab completion and the interactive prompt."""
 
-from __future__ import annotations
-
 import io
 import json
 import signal

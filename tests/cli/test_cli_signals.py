@@ -1,7 +1,5 @@
 """A server acts on a signal, wherever and whenever it interrupts the main thread."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Errors suggest the nearest name, and give advice in terms of the command line."""
 
-from __future__ import annotations
-
 import io
 import sys
 from contextlib import nullcontext

@@ -1,10 +1,8 @@
 """Values convert to JSON and back without loss or ambiguity."""
 
-from __future__ import annotations
-
 import json
 import math
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
 from hypothesis import given
@@ -21,7 +19,7 @@ from velocity.py.tools.formats.json_text import (
 
 EAST = timezone(timedelta(hours=5, minutes=30))
 times = st.datetimes(
-    datetime(1, 1, 3), datetime(9999, 12, 29), timezones=st.sampled_from([timezone.utc, EAST])
+    datetime(1, 1, 3), datetime(9999, 12, 29), timezones=st.sampled_from([UTC, EAST])
 )
 scalars = st.one_of(
     st.none(),
@@ -53,7 +51,7 @@ def test_json_forms_of_special_values():
     time = datetime(2024, 2, 29, 12, 0, 0, 5, tzinfo=EAST)
     assert json.loads(dump_json(time)) == {"$time": "2024-02-29T12:00:00.000005+05:30"}
     assert load_json(dump_json(time)).utcoffset() == timedelta(hours=5, minutes=30)
-    assert load_json('{"$time": "2024-02-29T12:00:00Z"}').tzinfo == timezone.utc
+    assert load_json('{"$time": "2024-02-29T12:00:00Z"}').tzinfo == UTC
     assert json.loads(dump_json({"$time": 5})) == {"$object": {"$time": 5}}
     assert math.isnan(load_json(dump_json(float("nan"))))
     assert load_json(dump_json([float("-inf")])) == [float("-inf")]

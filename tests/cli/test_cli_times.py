@@ -1,12 +1,12 @@
 """Every ISO 8601 form with a UTC offset parses the same way on every Python version."""
 
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
 from velocity.py.tools.formats.json_text import parse_time
 
-NOON = datetime(2026, 5, 1, 12, tzinfo=timezone.utc)
+NOON = datetime(2026, 5, 1, 12, tzinfo=UTC)
 
 
 @pytest.mark.parametrize(

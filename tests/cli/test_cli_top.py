@@ -1,7 +1,5 @@
 """top: rates between two refreshes, as JSON lines and on a terminal."""
 
-from __future__ import annotations
-
 import json
 
 import velocity

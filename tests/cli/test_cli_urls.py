@@ -1,7 +1,5 @@
 """URLs as arguments and in the environment. No message shows their passwords."""
 
-from __future__ import annotations
-
 import io
 import os
 import sys

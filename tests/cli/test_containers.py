@@ -1,7 +1,5 @@
 """Commands work as PID 1, with a read-only root file system and fresh volumes."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """An export to an existing file loses no table or sheet that it does not write."""
 
-from __future__ import annotations
-
 import gzip
 import shutil
 import signal

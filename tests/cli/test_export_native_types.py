@@ -1,7 +1,5 @@
 """Decimals, dates and naive datetimes survive export and import, or the export warns."""
 
-from __future__ import annotations
-
 import json
 import random
 from datetime import date, datetime, timedelta

@@ -1,11 +1,9 @@
 """Exports are safe to open in a spreadsheet, and import restores their names, values and schemas."""
 
-from __future__ import annotations
-
 import csv
 import json
 import math
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 
@@ -15,7 +13,7 @@ from velocity.py.tools.formats.selection import Selection
 
 FORMULAS = ["=1+1", "@SUM(A1)", "+A1", "-A1", "'=1", "''@x", "＝1+1", '=a,"b";c']
 PADDED = [" =1+1", "\t=1+1", "\n=1+1", "\u00a0@x"]  # values only: import trims column names
-TIME = datetime(2024, 1, 1, 0, 0, 0, 1, tzinfo=timezone.utc)
+TIME = datetime(2024, 1, 1, 0, 0, 0, 1, tzinfo=UTC)
 LOOKALIKES = [{"$time": TIME.isoformat()}, {"$bytes": "no base64"}, {"$object": {}}]
 DEFAULTS = [
     ("time", TIME), ("bytes", b"\0"), ("float", -math.inf), ("float", math.nan), ("float", 1.0),

@@ -1,14 +1,12 @@
 """import: JSON as other programs write it, reporting of skipped data, and resuming."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import json
 import os
 import subprocess
 import sys
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -122,14 +120,14 @@ def test_integer_ids_and_mongodb_extended_json(load, stored):
     assert load(text, "-c", "books", "--id-field", "_id") == (0, "5 documents imported\n", "")
     books = stored("books")
     assert list(books) == ["1", "2", "3", "4", "53c2ae8528d75d572c06adaf"]
-    assert books["1"]["at"] == datetime(2009, 4, 1, 7, tzinfo=timezone.utc)
+    assert books["1"]["at"] == datetime(2009, 4, 1, 7, tzinfo=UTC)
     assert books["53c2ae8528d75d572c06adaf"]["n"] == 5
-    assert books["2"]["at"] == datetime(1970, 1, 1, 0, 0, 1, tzinfo=timezone.utc)
+    assert books["2"]["at"] == datetime(1970, 1, 1, 0, 0, 1, tzinfo=UTC)
     assert books["3"]["raw"] == b"\x00\x01"
     assert books["4"] == {
         "_id": 4,
         "price": 1.1,
-        "ts": datetime(1970, 1, 1, 0, 0, 5, tzinfo=timezone.utc),
+        "ts": datetime(1970, 1, 1, 0, 0, 5, tzinfo=UTC),
         "u": None,
     }
     code, _, err = load(text, "-c", "again", "--auto-id")

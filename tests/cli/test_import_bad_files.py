@@ -1,7 +1,5 @@
 """Corrupt and oversized files are rejected with one line, and within a limit on memory."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import random
@@ -10,7 +8,7 @@ import subprocess
 import sys
 import zipfile
 from contextlib import ExitStack
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -32,7 +30,7 @@ parquet = pytest.importorskip("pyarrow.parquet")
 
 ROOT = Path(__file__).parents[2]
 SHEET = "xl/worksheets/sheet1.xml"
-AT = datetime(2024, 2, 29, tzinfo=timezone.utc)
+AT = datetime(2024, 2, 29, tzinfo=UTC)
 DOCUMENT = {"n": 1, "f": 0.5, "s": "é", "b": b"x", "at": AT, "in": [{"ok": True, "no": None}]}
 
 

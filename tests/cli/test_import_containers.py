@@ -1,7 +1,5 @@
 """import reads zip archives and .xls workbooks, or explains why it cannot."""
 
-from __future__ import annotations
-
 import datetime as dt
 import gzip
 import io

@@ -1,7 +1,5 @@
 """import never takes a truncated or corrupt file for a complete one."""
 
-from __future__ import annotations
-
 import bz2
 import gzip
 import io

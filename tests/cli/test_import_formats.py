@@ -1,7 +1,5 @@
 """import and export of tables and typed files, as spreadsheets and other databases write them."""
 
-from __future__ import annotations
-
 import bz2
 import datetime as dt
 import gzip
@@ -26,7 +24,7 @@ pa = pytest.importorskip("pyarrow")
 feather = pytest.importorskip("pyarrow.feather")
 parquet = pytest.importorskip("pyarrow.parquet")
 zstd = pytest.importorskip("compression.zstd" if sys.version_info >= (3, 14) else "zstandard")
-UTC = dt.timezone.utc
+UTC = dt.UTC
 # test_import_guesses.py and test_import_plan.py test these notes.
 DIALECT = (
     "the delimiter is|the encoding is|spaces after|is read as a number with|dates are converted"

@@ -1,12 +1,10 @@
 """import loses nothing by guessing, reports what it guessed, and lets options override it."""
 
-from __future__ import annotations
-
 import functools
 import json
 import re
 import tarfile
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 
@@ -283,7 +281,7 @@ def test_other_quotes(load):
 TEXTS = {"s": "1.10", "i": "007", "f": "+2", "b": "yes", "d": "03.04.2024", "t": "2024-01-01T00:00Z", "j": "[1]", "n": "-"}  # fmt: skip
 TYPED = {
     "s": "1.10", "i": 7, "f": 2.0, "b": True, "d": "2024-03-04",
-    "t": datetime(2024, 1, 1, tzinfo=timezone.utc), "j": [1], "n": None,
+    "t": datetime(2024, 1, 1, tzinfo=UTC), "j": [1], "n": None,
 }  # fmt: skip
 
 

@@ -1,7 +1,5 @@
 """Delimited text that exceeds a limit is rejected in one line, within a limit of memory."""
 
-from __future__ import annotations
-
 import bz2
 import json
 import subprocess

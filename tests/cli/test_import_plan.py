@@ -5,7 +5,7 @@ import json
 import random
 import re
 import zipfile
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal
 from functools import partial
 
@@ -14,7 +14,7 @@ import pytest
 import velocity
 from support.importing import imported, run
 
-UTC = timezone.utc
+UTC = UTC
 NATIVE = "--native-types"
 
 

@@ -1,7 +1,5 @@
 """`import --table` suggests the nearest name, or lists the names that the file has."""
 
-from __future__ import annotations
-
 import sqlite3
 from contextlib import closing
 

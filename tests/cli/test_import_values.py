@@ -1,7 +1,5 @@
 """import keeps the values of typed files, reports what it changes, or rejects it with the cause."""
 
-from __future__ import annotations
-
 import datetime as dt
 import io
 import itertools
@@ -22,7 +20,7 @@ pa = pytest.importorskip("pyarrow")
 feather = pytest.importorskip("pyarrow.feather")
 parquet = pytest.importorskip("pyarrow.parquet")
 pytest.importorskip("ruamel.yaml")
-UTC = dt.timezone.utc
+UTC = dt.UTC
 SKIP = "--on-error", "skip"
 
 

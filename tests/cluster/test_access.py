@@ -1,7 +1,5 @@
 """A cluster with grants: nodes join, roles hold, and a client cannot pose as a node."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """The core applies simple calls from their encoded form, with the results of a local collection."""
 
-from __future__ import annotations
-
 import random
 from contextlib import closing, suppress
 from datetime import datetime, timedelta, timezone

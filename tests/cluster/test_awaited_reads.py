@@ -1,7 +1,5 @@
 """Reads of tasks on a node are linearizable, and take a thread only if they have to wait."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """A standalone directory bootstraps a cluster, and a node's directory is readable on its own."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

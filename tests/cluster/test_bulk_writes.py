@@ -1,7 +1,5 @@
 """Bulk writes finish beside other writers, and stop only those of their own collections."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import ExitStack, closing
 

@@ -1,7 +1,5 @@
 """A client with several addresses leaves a node that cannot serve, and stays with its cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import socket

@@ -1,7 +1,5 @@
 """One wrong wall clock does not change the cluster's time."""
 
-from __future__ import annotations
-
 import pytest
 
 from velocity.py.cluster.node.clock import ClusterClock

@@ -1,7 +1,5 @@
 """`velocity cluster`, and nodes run by `velocity serve`, with mutual TLS."""
 
-from __future__ import annotations
-
 import json
 import signal
 import subprocess

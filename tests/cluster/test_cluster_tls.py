@@ -1,7 +1,5 @@
 """A cluster with TLS: batching, and the names that a node's certificate must have."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The ColonyOS adapter on a cluster: consistency levels, and assignment while a node crashes."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import subprocess

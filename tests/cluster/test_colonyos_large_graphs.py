@@ -1,7 +1,5 @@
 """Workflows that exceed a batch or a Raft log entry, while the other nodes are busy with them."""
 
-from __future__ import annotations
-
 import threading
 from contextlib import suppress
 from datetime import timedelta

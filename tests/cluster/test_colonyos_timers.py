@@ -1,7 +1,5 @@
 """The ColonyOS adapter's periodic calls on all nodes of a cluster at once."""
 
-from __future__ import annotations
-
 from collections import Counter
 from contextlib import suppress
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """The commit index has messages of its own only while a follower waits for it."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 

@@ -1,9 +1,7 @@
 """The commands that write documents, on the replicated collections of a cluster."""
 
-from __future__ import annotations
-
 import json
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 
@@ -122,7 +120,7 @@ def test_import_of_an_export_with_all_levels(cluster, run, tmp_path):
         collection = cluster.nodes["n1"][level]
         eventually(lambda collection=collection: len(collection) == 31)
         assert collection.consistency == level and len(collection.indexes) == 1
-        assert collection["expiring"].expires > datetime.now(timezone.utc)
+        assert collection["expiring"].expires > datetime.now(UTC)
     cluster.nodes["n2"].drop_collection("local")
 
 

@@ -1,7 +1,5 @@
 """Calls end by their deadlines, and `cluster.settle` makes an unknown outcome final."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from concurrent.futures import ThreadPoolExecutor

@@ -1,9 +1,7 @@
 """Replicas stay equal whatever order, plan, clock and random numbers each node has, and after rejected calls."""
 
-from __future__ import annotations
-
 from contextlib import closing
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -15,7 +13,7 @@ from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.state.replica import Failure, Replica
 from velocity.py.wire.values import encoded
 
-THEN = datetime(2001, 1, 1, tzinfo=timezone.utc)  # the time of the log's entries
+THEN = datetime(2001, 1, 1, tzinfo=UTC)  # the time of the log's entries
 IDS = [f"j{n:02}" for n in range(60)]
 WAITING, RUN = {"state": "waiting"}, {"$set": {"state": "running"}}
 

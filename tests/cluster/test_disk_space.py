@@ -1,7 +1,5 @@
 """The disk space of a node: backpressure, retention and erasure."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """A write is evaluated once, and the log carries its effects or a call of the closed list."""
 
-from __future__ import annotations
-
 import re
 import threading
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Eventual collections: each node writes locally, and all converge on the latest writes."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Maintenance of an eventual collection never wins over an application's write."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """A call that was reported as failed does not take effect later."""
 
-from __future__ import annotations
-
 import signal
 import socket
 import sys

@@ -1,7 +1,5 @@
 """A cluster on small volumes refuses what a node could not apply, and can always be freed."""
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import os

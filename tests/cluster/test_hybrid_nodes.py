@@ -1,7 +1,5 @@
 """Each node in hybrid mode keeps its own hot set, also of the replicated collections."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.cluster.clusters import Cluster

@@ -1,7 +1,5 @@
 """Nodes lose their volumes, return from old disk images and move, as `velocity serve` processes."""
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Idle watches, waiters, queues and collections add no work to writes and catalog changes."""
 
-from __future__ import annotations
-
 import random
 import threading
 import time

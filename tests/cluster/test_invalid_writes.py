@@ -1,7 +1,5 @@
 """No argument of any write stops a node, or makes the replicas differ."""
 
-from __future__ import annotations
-
 import dataclasses
 import re
 import threading
@@ -163,7 +161,7 @@ def test_hostile_arguments(cluster, method, level):
                 before = applied(cluster)
                 try:
                     run(**arguments) if isinstance(arguments, dict) else run(*arguments)
-                except (velocity.NotFoundError, velocity.DuplicateKeyError, velocity.ConflictError):
+                except velocity.NotFoundError, velocity.DuplicateKeyError, velocity.ConflictError:
                     pass  # these depend on the data
                 except Exception as error:
                     assert not isinstance(error, velocity.UnavailableError)

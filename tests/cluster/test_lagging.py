@@ -1,7 +1,5 @@
 """Replication lag in health checks, metrics and reads."""
 
-from __future__ import annotations
-
 import re
 from concurrent.futures import ThreadPoolExecutor
 

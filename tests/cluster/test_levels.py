@@ -1,7 +1,5 @@
 """A sample of the conformance suite on clusters of three; `make conformance` runs all of it."""
 
-from __future__ import annotations
-
 import pytest
 from conformance.documents.test_documents_verbs import (  # noqa: F401
     test_count_with_a_filter,

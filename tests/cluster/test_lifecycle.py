@@ -1,7 +1,5 @@
 """How nodes stop and resume, and what their probes, exit codes and clients show of it."""
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import http.client

@@ -1,7 +1,5 @@
 """No acknowledged write is lost under link and disk faults, pauses and a rolling restart."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

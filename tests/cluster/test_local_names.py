@@ -1,7 +1,5 @@
 """A local collection is never mixed with a replicated one of the same name."""
 
-from __future__ import annotations
-
 import shutil
 import warnings
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """A call whose search is long has the usual result, although no other node repeats that search."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 

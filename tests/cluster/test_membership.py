@@ -1,7 +1,5 @@
 """Nodes join, leave and are replaced while the cluster stays available."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 

@@ -1,7 +1,5 @@
 """Nodes in containers of different sizes have different budgets, but the same data."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

@@ -1,7 +1,5 @@
 """All replicas reach the same state through a migration, wherever one of them is interrupted."""
 
-from __future__ import annotations
-
 import sys
 from contextlib import ExitStack, closing
 from decimal import Decimal

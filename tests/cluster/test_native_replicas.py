@@ -1,7 +1,5 @@
 """Native types reach every node: through the log, a snapshot, a restart and a recovery."""
 
-from __future__ import annotations
-
 import shutil
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack

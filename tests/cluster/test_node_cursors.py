@@ -1,7 +1,5 @@
 """Cursors on the nodes of a cluster."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

@@ -1,7 +1,5 @@
 """`velocity.repair` on the directory of a node."""
 
-from __future__ import annotations
-
 import shutil
 
 import pytest

@@ -1,7 +1,5 @@
 """Change streams, pipelines and max_memory across the nodes and consistency levels of a cluster."""
 
-from __future__ import annotations
-
 import itertools
 
 import pytest

@@ -1,7 +1,5 @@
 """A node's errors name the node, the cause, the outcome of the request and the remedy."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

@@ -1,7 +1,5 @@
 """A node reports its position, and knows when that has stopped advancing."""
 
-from __future__ import annotations
-
 import shutil
 import threading
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """The calls of queues and locks as operations of the log."""
 
-from __future__ import annotations
-
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor

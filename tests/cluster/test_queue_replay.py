@@ -1,7 +1,5 @@
 """A queue's calls have the same effects on every replica, wherever one is interrupted."""
 
-from __future__ import annotations
-
 import random
 from contextlib import closing
 

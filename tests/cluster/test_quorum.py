@@ -1,7 +1,5 @@
 """Quorum collections: documents that nobody is writing are read while there is no leader."""
 
-from __future__ import annotations
-
 import contextlib
 from concurrent.futures import ThreadPoolExecutor
 

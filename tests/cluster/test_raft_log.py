@@ -1,7 +1,5 @@
 """The Raft log store agrees with the simulation's model of it, and the Raft log stays small."""
 
-from __future__ import annotations
-
 import random
 
 from support.cluster.clusters import Cluster

@@ -1,7 +1,5 @@
 """`db.snapshot()` on a follower and through its client."""
 
-from __future__ import annotations
-
 import json
 import os
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """After a lost majority: `velocity cluster recover`, and the backup and export of a survivor."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import os

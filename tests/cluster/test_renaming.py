@@ -1,7 +1,5 @@
 """A write for a collection reaches neither its renamed self nor a successor of its name."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest

@@ -1,7 +1,5 @@
 """`velocity cluster check`, `position`, `resync`, `settings` and `transfer-leader`."""
 
-from __future__ import annotations
-
 import json
 import sys
 

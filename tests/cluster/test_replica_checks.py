@@ -1,7 +1,5 @@
 """`db.cluster.check`, `resync` and `transfer_leadership` on real nodes."""
 
-from __future__ import annotations
-
 import threading
 
 import pytest

@@ -1,7 +1,5 @@
 """A replica's checksum and change history follow from its log alone."""
 
-from __future__ import annotations
-
 import errno
 import threading
 from concurrent.futures import ThreadPoolExecutor

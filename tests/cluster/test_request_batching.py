@@ -1,7 +1,5 @@
 """Concurrent calls from one client share a connection and are batched into the Raft log."""
 
-from __future__ import annotations
-
 import os
 import threading
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """The thread that replicates eventual writes outlasts concurrent changes of the catalog."""
 
-from __future__ import annotations
-
 import threading
 
 import pytest

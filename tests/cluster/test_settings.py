@@ -1,7 +1,5 @@
 """The settings of a cluster are replicated, and change only deliberately."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

@@ -1,7 +1,5 @@
 """Size limits are the same on all nodes, however they have numbered the field names."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

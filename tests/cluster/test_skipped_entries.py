@@ -1,7 +1,5 @@
 """`cluster recover`, `backup` and `export` on a Raft log with entries that cannot be applied."""
 
-from __future__ import annotations
-
 import base64
 import errno
 import itertools

@@ -1,7 +1,5 @@
 """Large messages on slow links cost no leadership, and are sent once."""
 
-from __future__ import annotations
-
 import random
 import time
 from concurrent.futures import ThreadPoolExecutor

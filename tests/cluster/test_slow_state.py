@@ -1,7 +1,5 @@
 """Real nodes keep their leader while their state machines are blocked."""
 
-from __future__ import annotations
-
 import threading
 from concurrent.futures import ThreadPoolExecutor
 

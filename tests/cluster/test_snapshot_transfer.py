@@ -1,7 +1,5 @@
 """Raft snapshots between real nodes: on nearly full volumes, under writes, and interrupted."""
 
-from __future__ import annotations
-
 import random
 import shutil
 import signal

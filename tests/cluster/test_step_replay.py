@@ -1,7 +1,5 @@
 """Steps only prepare a call: replicas that have lost them, or never had them, end the same."""
 
-from __future__ import annotations
-
 import random
 from contextlib import ExitStack, closing
 

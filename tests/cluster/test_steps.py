@@ -1,7 +1,5 @@
 """Index builds, schema changes and expiry on real nodes, beside other writes and failures."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Strong collections: all nodes apply all writes in the same order."""
 
-from __future__ import annotations
-
 import gc
 import threading
 

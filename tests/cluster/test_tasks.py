@@ -3,8 +3,6 @@
 Single-document calls use no thread and never block the event loop.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from functools import partial

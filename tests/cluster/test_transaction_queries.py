@@ -1,7 +1,5 @@
 """A transaction's queries hold when its entry is applied, and its commit finishes beside writers."""
 
-from __future__ import annotations
-
 import re
 from contextlib import closing, nullcontext
 

@@ -1,7 +1,5 @@
 """A node with TLS rejects unauthorized peers, logs them, and keeps serving."""
 
-from __future__ import annotations
-
 import contextlib
 import select
 import socket

@@ -1,7 +1,5 @@
 """Concurrent calls of the whole method table leave real, unequal nodes with equal replicas."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 import threading

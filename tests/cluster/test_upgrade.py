@@ -1,7 +1,5 @@
 """A rolling upgrade to a release with another protocol version, while clients write."""
 
-from __future__ import annotations
-
 import shutil
 from dataclasses import replace
 

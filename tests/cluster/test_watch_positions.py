@@ -1,7 +1,5 @@
 """A change stream resumes only at a position of its cluster's own history."""
 
-from __future__ import annotations
-
 import shutil
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """Misconfigured nodes report the cause within the timeout."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

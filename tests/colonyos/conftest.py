@@ -1,7 +1,5 @@
 """Fixtures for the adapter tests."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from functools import cache
 

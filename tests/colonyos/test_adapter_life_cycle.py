@@ -1,7 +1,5 @@
 """The adapter's life cycle, and properties that all of its methods share."""
 
-from __future__ import annotations
-
 import inspect
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The history of blueprints."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """The server's operations on blueprints: validation, history, locations, crons and processes."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

@@ -1,7 +1,5 @@
 """Blueprints and their definitions."""
 
-from __future__ import annotations
-
 import copy
 
 import pytest

@@ -1,7 +1,5 @@
 """Removals that take several batches: what is assigned meanwhile, and what an interruption leaves."""
 
-from __future__ import annotations
-
 import json
 import random
 import signal

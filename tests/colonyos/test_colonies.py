@@ -1,7 +1,5 @@
 """Colonies: names are unique, and removing a colony removes its records atomically."""
 
-from __future__ import annotations
-
 import dataclasses
 import errno
 import threading

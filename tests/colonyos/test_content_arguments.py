@@ -1,7 +1,5 @@
 """Every content method rejects None, wrong types, and any call after close()."""
 
-from __future__ import annotations
-
 import inspect
 
 import pytest

@@ -1,10 +1,8 @@
 """Executors: unique names, registering again after removal, and the effect of removal on
 processes."""
 
-from __future__ import annotations
-
 import dataclasses
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -37,7 +35,7 @@ from velocity.py.colonyos import (
     Software,
 )
 
-HEARD = datetime(2024, 5, 6, 7, 8, 9, 123456, tzinfo=timezone.utc)
+HEARD = datetime(2024, 5, 6, 7, 8, 9, 123456, tzinfo=UTC)
 CAPABILITIES = Capabilities(
     [
         Hardware(
@@ -69,7 +67,7 @@ def names(executors):
 
 
 def clock():
-    return datetime.now(timezone.utc)
+    return datetime.now(UTC)
 
 
 def test_an_executor_reads_back_as_added(adapter):
@@ -329,8 +327,8 @@ def test_missing_records(adapter):
 class Processes:
     """Writes process records in any state directly, bypassing the adapter's methods."""
 
-    STARTED = datetime(2024, 1, 2, 3, 4, 5, tzinfo=timezone.utc)
-    SET = datetime(2024, 9, 9, tzinfo=timezone.utc)
+    STARTED = datetime(2024, 1, 2, 3, 4, 5, tzinfo=UTC)
+    SET = datetime(2024, 9, 9, tzinfo=UTC)
 
     def __init__(self, adapter):
         self._adapter = adapter
@@ -450,7 +448,7 @@ def test_attributes_of_requeued_process_are_pending(adapter, processes):
         ({"maxexectime": 0, "execdeadline": Processes.SET}, Processes.SET),
         ({"maxexectime": -1}, ZERO_TIME),
         ({"maxexectime": 60, "starttime": ZERO_TIME, "execdeadline": Processes.SET}, Processes.SET),
-        ({"maxexectime": 2**62}, datetime.max.replace(tzinfo=timezone.utc)),
+        ({"maxexectime": 2**62}, datetime.max.replace(tzinfo=UTC)),
     ],
 )
 def test_requeued_processes_keep_their_deadline(adapter, processes, fields, deadline):

@@ -1,7 +1,5 @@
 """The data of ColonyOS after an export and an import."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

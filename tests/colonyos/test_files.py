@@ -1,7 +1,5 @@
 """Files and their labels."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.threads import run_threads

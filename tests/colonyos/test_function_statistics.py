@@ -1,7 +1,5 @@
 """Function statistics, updated in the transaction that closes a process."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.colonyos.one_step import changes_of_one_step

@@ -1,7 +1,5 @@
 """Functions that executors register, and their statistics."""
 
-from __future__ import annotations
-
 import dataclasses
 
 import pytest

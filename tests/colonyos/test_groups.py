@@ -1,7 +1,5 @@
 """Labels and newest revisions, when a page ends within a group or at its end."""
 
-from __future__ import annotations
-
 from collections import Counter
 from random import Random
 

@@ -1,7 +1,5 @@
 """Invalid ids are treated as missing records. Names that are too long to index are rejected."""
 
-from __future__ import annotations
-
 import inspect
 
 import pytest

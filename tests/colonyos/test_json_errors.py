@@ -1,7 +1,5 @@
 """Invalid JSON and invalid values raise SchemaError, which names the type and the field."""
 
-from __future__ import annotations
-
 import json
 import math
 import re

@@ -1,7 +1,5 @@
 """The letter case of JSON keys. The expected values are those of Go's encoding/json."""
 
-from __future__ import annotations
-
 import dataclasses
 import json
 

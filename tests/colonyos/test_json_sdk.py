@@ -1,8 +1,6 @@
 """JSON compatibility with the requests and response models of the Python SDK (pycolonies
 1.0.25)."""
 
-from __future__ import annotations
-
 import copy
 import json
 import pickle

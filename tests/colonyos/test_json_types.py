@@ -1,12 +1,10 @@
 """JSON serialization of the types: keys, omitted values and round trips."""
 
-from __future__ import annotations
-
 import copy
 import dataclasses
 import json
 import pickle
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
 from hypothesis import given, settings
@@ -31,7 +29,7 @@ EMPTY = {"s": "", "i": 0, "f": 0.0, "b": False, "t": ZERO_TIME, "l": [], "d": {}
 EMPTY_JSON = EMPTY | {"t": ZERO_TEXT}
 NOT_EMPTY = {
     "s": "x", "i": 7, "f": 1.5, "b": True, "l": [1, "a"], "d": {"k": [None]}, "a": 0,
-    "t": datetime(2026, 1, 2, 3, 4, 5, tzinfo=timezone.utc),
+    "t": datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC),
 }  # fmt: skip
 BY_NAME = {each.__name__: each for each in TYPES}
 
@@ -229,7 +227,7 @@ def test_method_bound_before_first_use_works():
     ],
 )
 def test_times_are_written_in_utc_without_trailing_zeros(text, time):
-    time = time.replace(tzinfo=timezone.utc)
+    time = time.replace(tzinfo=UTC)
     assert Process(starttime=time).to_dict()["starttime"] == text
     assert json.loads(Process(starttime=time).to_json())["starttime"] == text
     assert Process.from_dict({"starttime": text}).starttime == time
@@ -253,7 +251,7 @@ def test_times_are_written_in_utc_without_trailing_zeros(text, time):
 )
 def test_times_are_read_with_any_offset_and_nine_digits(text, time):
     read = Process.from_dict({"starttime": text}).starttime
-    assert read == time.replace(tzinfo=timezone.utc) and read.tzinfo is timezone.utc
+    assert read == time.replace(tzinfo=UTC) and read.tzinfo is UTC
 
 
 def test_from_dict_accepts_datetimes():

@@ -1,7 +1,5 @@
 """Deferred heartbeats, and the removal of stale executors."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """Logs: reading lines by process and by executor, and searching them."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta, timezone
 
 import pytest

@@ -1,7 +1,5 @@
 """Registration with unique ids, replacement, and the separation of colonies."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.colonyos.one_step import changes_of_one_step

@@ -1,7 +1,5 @@
 """Bulk removals in a full database, and while the clock is wrong."""
 
-from __future__ import annotations
-
 import itertools
 
 import pytest

@@ -1,7 +1,5 @@
 """Retention removes old logs and old successful records, and keeps everything else."""
 
-from __future__ import annotations
-
 import dataclasses
 from datetime import datetime, timedelta
 

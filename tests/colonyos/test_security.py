@@ -1,7 +1,5 @@
 """The server id, drop, and the no-op lock methods."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.colonyos.one_step import changes_of_one_step

@@ -1,7 +1,5 @@
 """Sequence: unique, increasing numbers for a database."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.threads import run_threads

@@ -4,8 +4,6 @@ Each table entry gives a method's parameter names, order and defaults, and its r
 omitted). An indented line continues the previous line.
 """
 
-from __future__ import annotations
-
 import inspect
 import re
 

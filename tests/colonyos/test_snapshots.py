@@ -1,7 +1,5 @@
 """Snapshots of files."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

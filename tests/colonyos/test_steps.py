@@ -1,7 +1,5 @@
 """Step: the adapter's transaction, which adds queries and deletion by filter."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.colonyos.records import put_record

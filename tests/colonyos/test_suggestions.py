@@ -1,7 +1,5 @@
 """Errors of the adapter suggest the nearest name for a misspelt one."""
 
-from __future__ import annotations
-
 import pytest
 
 from velocity import Config, ConfigError, QueryError, SchemaError

@@ -1,8 +1,6 @@
 """The periodic calls: time zones, errors, and idle calls."""
 
-from __future__ import annotations
-
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -19,7 +17,7 @@ WORKFLOW = WorkflowSpec(functionspecs=[spec(nodename="a", maxwaittime=7200)]).to
 
 
 def in_utc(*parts):
-    return datetime(2030, *parts, tzinfo=timezone.utc)
+    return datetime(2030, *parts, tzinfo=UTC)
 
 
 def add_cron(adapter, **fields):

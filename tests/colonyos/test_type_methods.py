@@ -1,10 +1,8 @@
 """Constructors and methods of the types that need no database."""
 
-from __future__ import annotations
-
 import copy
 import hashlib
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -29,7 +27,7 @@ from velocity.py.colonyos import (
     ProcessGraph,
 )
 
-NOON = datetime(2026, 11, 24, 12, tzinfo=timezone.utc)
+NOON = datetime(2026, 11, 24, 12, tzinfo=UTC)
 SECOND, MICROSECOND = timedelta(seconds=1), timedelta(microseconds=1)
 
 
@@ -38,7 +36,7 @@ def is_id(text):
 
 
 def about_now(time):
-    return timedelta() <= datetime.now(timezone.utc) - time < timedelta(minutes=1)
+    return timedelta() <= datetime.now(UTC) - time < timedelta(minutes=1)
 
 
 def test_new_process_is_waiting():
@@ -63,7 +61,7 @@ def test_process_create_requires_function_spec(spec):
 
 def test_waiting_time():
     process = a_process()
-    process.submissiontime = datetime.now(timezone.utc) - timedelta(hours=1)
+    process.submissiontime = datetime.now(UTC) - timedelta(hours=1)
     assert 3600 <= process.waiting_time() < 3660
     process.state, process.starttime = RUNNING, process.submissiontime + timedelta(seconds=1.5)
     assert process.waiting_time() == 1.5
@@ -74,7 +72,7 @@ def test_waiting_time():
 def test_processing_time():
     process = a_process()
     assert process.processing_time() == 0.0
-    process.state, process.starttime = RUNNING, datetime.now(timezone.utc) - timedelta(hours=1)
+    process.state, process.starttime = RUNNING, datetime.now(UTC) - timedelta(hours=1)
     assert 3600 <= process.processing_time() < 3660
     process.state, process.endtime = FAILED, process.starttime + timedelta(seconds=2.5)
     assert process.processing_time() == 2.5
@@ -88,7 +86,7 @@ def test_submission_time_sets_priority_time(priority):
     assert (
         process.prioritytime == (int(NOON.timestamp()) * 10**9 + 1000) - priority * 86_400 * 10**9
     )
-    process.set_submission_time(datetime(1969, 12, 31, 23, 59, 59, 999_999, timezone.utc))
+    process.set_submission_time(datetime(1969, 12, 31, 23, 59, 59, 999_999, UTC))
     assert process.prioritytime == -1000 - priority * 86_400 * 10**9
     with pytest.raises(SchemaError, match="submissiontime"):
         process.set_submission_time(datetime(2026, 1, 1))
@@ -225,7 +223,7 @@ def test_generators_are_due_by_time_in_whole_seconds(now, due):
 
 
 def test_generator_due_defaults_to_current_time():
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     assert Generator(trigger=9, timeout=10, firstpack=now - 12 * SECOND).due(1) == 1
     assert Generator(trigger=9, timeout=3600, firstpack=now).due(1) == 0
     with pytest.raises(SchemaError, match="now"):

@@ -1,7 +1,5 @@
 """Users: names are unique within a colony; ids need not be unique."""
 
-from __future__ import annotations
-
 import dataclasses
 
 import pytest

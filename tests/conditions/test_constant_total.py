@@ -1,7 +1,5 @@
 """In a busy database, every reading method returns a total that existed."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.bank import (

@@ -1,7 +1,5 @@
 """What each condition must not prevent, and evidence that the condition really holds."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest

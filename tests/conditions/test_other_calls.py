@@ -1,7 +1,5 @@
 """The methods without random calls, through each way in and under each condition."""
 
-from __future__ import annotations
-
 import inspect
 import threading
 from contextlib import nullcontext

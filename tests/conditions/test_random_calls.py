@@ -1,7 +1,5 @@
 """Random calls of the methods in the table, through each way in and under each condition."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.conditions import assert_imposed, pairs

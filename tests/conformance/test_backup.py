@@ -1,7 +1,5 @@
 """A backup of any backend can be restored into an embedded database."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

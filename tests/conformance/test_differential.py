@@ -3,8 +3,6 @@
 Without --backend this runs on every built-in backend and on the SQLite example.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

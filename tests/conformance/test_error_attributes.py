@@ -1,7 +1,5 @@
 """Every backend raises errors with the same attributes."""
 
-from __future__ import annotations
-
 import pytest
 
 from velocity import BatchOperation, VelocityError

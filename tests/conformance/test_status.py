@@ -1,7 +1,5 @@
 """stats() and health(): what every backend reports."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.waiting import eventually

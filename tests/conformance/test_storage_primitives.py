@@ -1,7 +1,5 @@
 """The primitives of a StorageBackend, in the cases that public calls reach only in a race."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 VELOCITY_TEST_DOCUMENTS sets their number and size, as in "1000000x1000".
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from contextlib import closing

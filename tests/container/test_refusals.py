@@ -1,7 +1,5 @@
 """A container rejects only the calls that do not fit, whatever else uses its memory."""
 
-from __future__ import annotations
-
 from subprocess import PIPE
 from textwrap import dedent
 

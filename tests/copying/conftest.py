@@ -1,7 +1,5 @@
 """The two ends of a copy."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

@@ -1,12 +1,10 @@
 """velocity.copy of an idle source: what it keeps, rejects, resumes and verifies."""
 
-from __future__ import annotations
-
 import random
 import threading
 import time
 from contextlib import ExitStack
-from datetime import timezone
+from datetime import UTC
 
 import pytest
 
@@ -228,7 +226,7 @@ def test_a_newer_run_stops_an_older_one(source, target):
 
 # --- verification ---
 
-SHIFTED = ODD | {"at": ODD["at"].astimezone(timezone.utc)}
+SHIFTED = ODD | {"at": ODD["at"].astimezone(UTC)}
 DIFFERENCES = {
     "missing": ({"expires": 1}, "is missing"),
     "extra": ({"id": "extra"}, "is not in the source"),

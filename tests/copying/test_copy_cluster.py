@@ -1,7 +1,5 @@
 """velocity.copy into and out of a cluster."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

@@ -1,7 +1,5 @@
 """`shard=False` lasts through reopening, backups and copies."""
 
-from __future__ import annotations
-
 import json
 
 import velocity

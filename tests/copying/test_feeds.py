@@ -1,7 +1,5 @@
 """A feed of a server receives summaries, and reports what a local one does."""
 
-from __future__ import annotations
-
 import random
 from contextlib import closing
 

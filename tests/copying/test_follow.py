@@ -1,7 +1,5 @@
 """velocity.copy with follow: changes of a live source, and the cut-over."""
 
-from __future__ import annotations
-
 import random
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Passes in parallel ranges, resuming them, and following while they run."""
 
-from __future__ import annotations
-
 import random
 import shutil
 import threading

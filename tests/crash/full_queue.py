@@ -3,8 +3,6 @@
 test_full_disk.py runs this script in a process that has the file system to itself.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import random

@@ -1,7 +1,5 @@
 """Backups under concurrent writes, corruption, SIGKILL and a full disk."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import random

@@ -2,8 +2,6 @@
 value.
 """
 
-from __future__ import annotations
-
 import random
 import re
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """A disk that is full or fails for a while: no call hangs, writes resume, and health recovers."""
 
-from __future__ import annotations
-
 import errno
 import os
 import shutil

@@ -4,8 +4,6 @@ support/crash/faulty_run.py lists the invariants. The normal run samples a few c
 and --crash-calls=all covers every call.
 """
 
-from __future__ import annotations
-
 import errno
 import random
 

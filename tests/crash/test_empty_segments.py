@@ -1,7 +1,5 @@
 """A write that begins a segment and then fails leaves it empty. Later segments must count."""
 
-from __future__ import annotations
-
 import errno
 import mmap
 import os

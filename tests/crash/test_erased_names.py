@@ -1,7 +1,5 @@
 """Erasing field names loses none, whatever writes concurrently and whenever the process dies."""
 
-from __future__ import annotations
-
 import os
 import random
 import signal

@@ -8,8 +8,6 @@ verify checks every bit in every test run. Open is checked for a sample, or for 
 --damage=all.
 """
 
-from __future__ import annotations
-
 import random
 import re
 

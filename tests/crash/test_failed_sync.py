@@ -3,8 +3,6 @@
 The sync is not retried, and no unsynced write is acknowledged.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 

@@ -1,7 +1,5 @@
 """A reader that is paused at random observes only states of the owner's history, in order (support/crash/histories.py)."""
 
-from __future__ import annotations
-
 import random
 import signal
 

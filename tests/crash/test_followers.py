@@ -4,8 +4,6 @@ The tests cover rapid overwrites with compaction, dropped collections, a full di
 and paused readers.
 """
 
-from __future__ import annotations
-
 import signal
 
 import pytest

@@ -1,7 +1,5 @@
 """On a small disk, overwrites wait for compaction, and writes that cannot fit fail at once."""
 
-from __future__ import annotations
-
 import errno
 import os
 import subprocess

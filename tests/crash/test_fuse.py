@@ -1,7 +1,5 @@
 """Ownership on a real FUSE mount, which keeps unlinked files under hidden names while open."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from contextlib import ExitStack

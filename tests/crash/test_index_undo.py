@@ -1,7 +1,5 @@
 """Indexes after a write is rolled back by a failed sync, a full disk or the memory limit."""
 
-from __future__ import annotations
-
 import errno
 
 import pytest

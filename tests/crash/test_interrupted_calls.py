@@ -1,7 +1,5 @@
 """File system calls that fail with EINTR or return early, as on NFS and FUSE, are repeated."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -4,8 +4,6 @@ The call raises StorageError, the write is not applied, health() reports it, rea
 database can be reopened.
 """
 
-from __future__ import annotations
-
 import errno
 import resource
 from contextlib import contextmanager

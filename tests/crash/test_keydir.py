@@ -1,7 +1,5 @@
 """The keydir: the runs store each document's log address, so that opening reads no documents."""
 
-from __future__ import annotations
-
 import errno
 import threading
 

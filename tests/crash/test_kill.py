@@ -3,8 +3,6 @@
 Batches are atomic, and versions are correct.
 """
 
-from __future__ import annotations
-
 import json
 import random
 

@@ -1,7 +1,5 @@
 """SIGKILL during special operations: creating and dropping collections, opening and recovery."""
 
-from __future__ import annotations
-
 import json
 import random
 import time

@@ -1,7 +1,5 @@
 """Building an index over more documents than fit in memory. The build is paused halfway."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

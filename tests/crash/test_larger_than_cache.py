@@ -3,8 +3,6 @@
 Hash tables, indexes and expiry times are evicted while they are being written.
 """
 
-from __future__ import annotations
-
 import errno
 import random
 import threading

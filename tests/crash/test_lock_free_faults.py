@@ -1,7 +1,5 @@
 """Kills, power loss, failed stores and a lost ownership after each step of a lock-free commit."""
 
-from __future__ import annotations
-
 import errno
 import mmap
 import os

@@ -1,7 +1,5 @@
 """A failed write to the memory-mapped log raises an error instead of killing the process."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

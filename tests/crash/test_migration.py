@@ -1,7 +1,5 @@
 """A kill, a power loss or an I/O error at any step of a migration leaves one whole state."""
 
-from __future__ import annotations
-
 import errno
 import json
 import random

@@ -1,7 +1,5 @@
 """In bounded modes, flushed hash table partitions are evicted and faulted in on demand."""
 
-from __future__ import annotations
-
 import errno
 import random
 import threading

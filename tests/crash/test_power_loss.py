@@ -11,8 +11,6 @@ removing compaction's inputs before the manifest is stored; and marking a frame 
 its sync.
 """
 
-from __future__ import annotations
-
 import random
 import threading
 

@@ -1,7 +1,5 @@
 """A preallocated segment never interferes with the contents of the log."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Reads of documents, indexes and ids that are only on disk do not wait for the commit lock."""
 
-from __future__ import annotations
-
 import errno
 import random
 import threading

@@ -1,7 +1,5 @@
 """repair recovers the readable data of a corrupt database, and reports what is lost."""
 
-from __future__ import annotations
-
 import random
 import shutil
 

@@ -1,7 +1,5 @@
 """repair recovers the documents even if a header, block table, footer or manifest is corrupt."""
 
-from __future__ import annotations
-
 import random
 import shutil
 import struct

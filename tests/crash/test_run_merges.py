@@ -1,7 +1,5 @@
 """Merging of runs: which are merged and when, what survives, and which runs a lookup skips."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

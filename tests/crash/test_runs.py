@@ -1,7 +1,5 @@
 """Sorted runs (SSTables) store indexes and ordered ids, so that open need not rebuild them."""
 
-from __future__ import annotations
-
 import errno
 import random
 import threading

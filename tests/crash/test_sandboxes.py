@@ -1,7 +1,5 @@
 """gVisor sandboxes on one volume. Each keeps its locks to itself."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import tempfile

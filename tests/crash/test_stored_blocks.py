@@ -1,7 +1,5 @@
 """Cold reads from compacted segments whose blocks are stored uncompressed."""
 
-from __future__ import annotations
-
 import os
 import random
 

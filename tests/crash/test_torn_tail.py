@@ -1,7 +1,5 @@
 """A lost or garbled unsynced log tail is truncated and reported. All synced data survives."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.crash.files import cut, flip, image, overwrite, segments, used_size

@@ -3,8 +3,6 @@
 The mount is imitated. test_sandboxes.py has real ones.
 """
 
-from __future__ import annotations
-
 import errno
 import itertools
 import os

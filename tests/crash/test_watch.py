@@ -1,7 +1,5 @@
 """Change streams under SIGKILL and disk errors deliver only committed changes, and can resume."""
 
-from __future__ import annotations
-
 import errno
 
 import pytest

@@ -1,7 +1,5 @@
 """Failed syncs, a full disk, max_memory, corrupt indexes and close() during a suspended batch."""
 
-from __future__ import annotations
-
 import errno
 import threading
 from concurrent.futures import ThreadPoolExecutor

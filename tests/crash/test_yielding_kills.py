@@ -3,8 +3,6 @@
 The acknowledged writes survive, and the large batch survives if it has passed its commit point.
 """
 
-from __future__ import annotations
-
 import os
 from concurrent.futures import ThreadPoolExecutor
 

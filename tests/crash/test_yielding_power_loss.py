@@ -3,8 +3,6 @@
 The recovered state is a prefix of the commits in log order, and includes all durable ones.
 """
 
-from __future__ import annotations
-
 import random
 import shutil
 import threading

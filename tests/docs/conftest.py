@@ -1,7 +1,5 @@
 """The fixture that loads an example for a race."""
 
-from __future__ import annotations
-
 import contextlib
 from functools import partial
 

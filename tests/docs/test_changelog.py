@@ -1,10 +1,8 @@
 """The changelog is easy to scan, and the pages on releases agree with the product."""
 
-from __future__ import annotations
-
 import json
 import re
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 
@@ -66,6 +64,6 @@ def test_times_are_converted_once_their_serializer_is_removed():
         reminders = db.create_collection("reminders", type=model)
         reminders.untyped.put("late", {"at": "2026-01-01T09:00:00-05:00"})
         reminders.untyped.put("due", {"at": "2026-01-01T12:00:00+02:00"})
-        now = datetime(2026, 1, 1, 11, tzinfo=timezone.utc)
+        now = datetime(2026, 1, 1, 11, tzinfo=UTC)
         found = reminders.migrate_types().untyped.find({"at": {"$lte": now}})
         assert [each.id for each in found] == ["due"]

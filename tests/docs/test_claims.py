@@ -1,7 +1,5 @@
 """Every example that claims safety under concurrency has a test with concurrent workers."""
 
-from __future__ import annotations
-
 import ast
 
 import pytest

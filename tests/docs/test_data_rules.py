@@ -1,7 +1,5 @@
 """Rules for documents, queries and tables that the manual states without an example."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from pathlib import Path
 

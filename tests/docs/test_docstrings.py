@@ -3,8 +3,6 @@
 Editors read the source or its .pyi stub without running it, so most tests here do the same.
 """
 
-from __future__ import annotations
-
 import ast
 import doctest
 import importlib

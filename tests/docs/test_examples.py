@@ -1,7 +1,5 @@
 """The examples of the manual run twice in one directory, and print what their page shows."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

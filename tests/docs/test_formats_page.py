@@ -1,7 +1,5 @@
 """docs/internals/formats.md lists exactly the operations that the Raft log may carry."""
 
-from __future__ import annotations
-
 import re
 
 from support.manual import read_page

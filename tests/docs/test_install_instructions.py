@@ -3,8 +3,6 @@
 The project is not on PyPI, where its name would fail or install someone else's package.
 """
 
-from __future__ import annotations
-
 import re
 
 import pytest

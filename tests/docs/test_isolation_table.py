@@ -1,7 +1,5 @@
 """Each cell of the table of isolation guarantees holds. tests/mongodb has MongoDB's rows."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack, contextmanager
 
 import pytest

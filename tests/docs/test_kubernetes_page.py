@@ -1,7 +1,5 @@
 """The containers in docs/operations/kubernetes.md have valid command lines."""
 
-from __future__ import annotations
-
 import re
 
 from support.manual import read_page

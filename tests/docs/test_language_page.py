@@ -1,7 +1,5 @@
 """The tables of docs/reference/aggregation-operators.md match the registered operators."""
 
-from __future__ import annotations
-
 import importlib.util
 import re
 from pathlib import Path

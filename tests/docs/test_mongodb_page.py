@@ -1,7 +1,5 @@
 """The loop of docs/getting-started/from-mongodb.md imports a whole dump with its indexes."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 from pathlib import Path
 

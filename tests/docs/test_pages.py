@@ -1,7 +1,5 @@
 """The manual is complete and linked."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import fields
 

@@ -3,10 +3,8 @@
 Power failures are covered by tests/crash, and local collections by tests/cluster.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from decimal import Decimal
 
 import pytest
@@ -129,7 +127,7 @@ def test_a_conflict_repeats_the_function(db, users):
 
 @pytest.mark.parametrize(
     ("stored", "similar"),
-    [(Decimal("19.90"), 19.9), (datetime(2026, 1, 1, tzinfo=timezone.utc), datetime(2026, 1, 1))],
+    [(Decimal("19.90"), 19.9), (datetime(2026, 1, 1, tzinfo=UTC), datetime(2026, 1, 1))],
 )
 def test_filters_compare_exactly(users, stored, similar):
     users.update("ada", {"value": stored})

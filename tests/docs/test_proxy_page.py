@@ -3,8 +3,6 @@
 Only addresses and paths are replaced. The read timeouts and the ping interval are divided by SPEED.
 """
 
-from __future__ import annotations
-
 import re
 import ssl
 import time

@@ -1,7 +1,5 @@
 """The examples of transactions, claims and other atomic calls, run by concurrent workers."""
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 from collections import Counter

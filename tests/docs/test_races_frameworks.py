@@ -1,7 +1,5 @@
 """The examples for web and task frameworks, run by concurrent workers."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from uuid import uuid4

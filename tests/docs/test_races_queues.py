@@ -1,7 +1,5 @@
 """The examples of queues, locks and ColonyOS, run by concurrent workers."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from uuid import uuid4
 

@@ -1,7 +1,5 @@
 """The introductory examples of queues, workers and recurring jobs, run by concurrent workers."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.queues import counted

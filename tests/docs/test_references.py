@@ -1,7 +1,5 @@
 """The source files, folders and Python names that the documentation mentions exist."""
 
-from __future__ import annotations
-
 import pkgutil
 import re
 from functools import cache
@@ -55,7 +53,7 @@ def missing_names(text: str) -> list[str]:
     for name in DOTTED_NAME.findall(text):
         try:
             pkgutil.resolve_name(name)
-        except (ImportError, AttributeError):
+        except ImportError, AttributeError:
             missing.append(name)
     return missing
 

@@ -1,7 +1,5 @@
 """The unit in docs/operations/systemd.md is valid, and its command stops as the unit expects."""
 
-from __future__ import annotations
-
 import configparser
 import os
 import shlex

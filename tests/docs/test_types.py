@@ -1,7 +1,5 @@
 """The examples that a new user copies first pass mypy and pyright."""
 
-from __future__ import annotations
-
 import ast
 
 import pytest

@@ -1,7 +1,5 @@
 """velocity.aio.open, and calls that never block the event loop on disk I/O."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import threading

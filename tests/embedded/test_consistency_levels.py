@@ -3,8 +3,6 @@
 Writes must use the collection's level, and reads may request a weaker one.
 """
 
-from __future__ import annotations
-
 import itertools
 
 import pytest

@@ -1,7 +1,5 @@
 """Config(default=...) converts the values that cannot be stored as they are."""
 
-from __future__ import annotations
-
 import enum
 from datetime import date
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """Calls whose writes do not wait for their sync."""
 
-from __future__ import annotations
-
 import errno
 from contextlib import suppress
 

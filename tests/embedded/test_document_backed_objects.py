@@ -1,7 +1,5 @@
 """Application objects that are backed by a document: FromDocument and object_of."""
 
-from __future__ import annotations
-
 import gc
 import weakref
 

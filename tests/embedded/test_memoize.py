@@ -1,7 +1,5 @@
 """db.memoize caches results by their arguments, and only one caller at a time computes a key."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import threading

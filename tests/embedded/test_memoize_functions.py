@@ -1,7 +1,5 @@
 """Functions that are memoized in one collection each have their own results."""
 
-from __future__ import annotations
-
 import functools
 import math
 import operator

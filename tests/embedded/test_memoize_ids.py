@@ -1,7 +1,5 @@
 """memoize finds the results of equal arguments, whichever process stored them."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import os

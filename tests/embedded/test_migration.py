@@ -1,7 +1,5 @@
 """What goes on in an engine during a migration, and how other processes see it."""
 
-from __future__ import annotations
-
 import sys
 import tracemalloc
 from concurrent.futures import ThreadPoolExecutor, wait

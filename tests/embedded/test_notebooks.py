@@ -1,7 +1,5 @@
 """Notebook and IPython support of handles, documents and results."""
 
-from __future__ import annotations
-
 import velocity
 
 

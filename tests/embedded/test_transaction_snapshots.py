@@ -1,7 +1,5 @@
 """A read-only run_transaction in a read-only process, and when its snapshot is revoked."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

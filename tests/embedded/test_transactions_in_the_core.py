@@ -1,11 +1,9 @@
 """Transactions that run in the core, compared with the Transaction class in Python."""
 
-from __future__ import annotations
-
 import gc
 import weakref
 from collections import Counter
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from functools import partial
 
 import pytest
@@ -108,7 +106,7 @@ def test_a_document_that_expires_after_it_was_read_is_a_conflict(memory):
 
 
 def test_current_date_is_the_time_of_the_call(memory):
-    before = datetime.now(timezone.utc) - timedelta(milliseconds=1)
+    before = datetime.now(UTC) - timedelta(milliseconds=1)
     with memory.transaction() as tx:
         tx.update("c", "a", {"$currentDate": {"at": True}})
         at = tx.get("c", "a")["at"]

@@ -1,13 +1,11 @@
 """Updates with operators that the core applies, compared with the general path in Python."""
 
-from __future__ import annotations
-
 import errno
 import random
 import re
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from enum import Enum
 from functools import partial
 
@@ -265,7 +263,7 @@ def test_current_date_is_the_time_of_the_call(general):
         c.put("d", {})
         c.update("d", {"$currentDate": {"a.at": True}})
         at = c["d"]["a"]["at"]
-        assert isinstance(at, datetime) and at.tzinfo == timezone.utc and not general
+        assert isinstance(at, datetime) and at.tzinfo == UTC and not general
         assert abs((c["d"].modified - at).total_seconds()) < 1
 
 

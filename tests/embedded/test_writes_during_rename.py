@@ -1,7 +1,5 @@
 """A write that a rename overtakes fails, instead of changing the renamed collection."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 
 import pytest

@@ -1,7 +1,5 @@
 """The example cluster runs each job once, even though its leader is killed."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The ColonyOS demo prints the expected output, and its counts match the stored data."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

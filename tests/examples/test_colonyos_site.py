@@ -1,7 +1,5 @@
 """`make colonyos-demo` runs its workflow across a restart of the server."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

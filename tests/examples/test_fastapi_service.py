@@ -1,7 +1,5 @@
 """The FastAPI example passes `mypy --strict`, and runs with two uvicorn workers."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

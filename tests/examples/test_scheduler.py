@@ -1,7 +1,5 @@
 """The example scheduler finishes all its jobs, and its checks detect unfinished ones."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The SQLite backend under threads, processes and forks. tests/conformance covers its calls."""
 
-from __future__ import annotations
-
 import ast
 import math
 import os

@@ -1,7 +1,5 @@
 """A rename through another connection, between any two statements of a write to SQLite."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 
 import pytest

@@ -3,8 +3,6 @@
 VELOCITY_TEST_EXTRAS is the path of the wheel. Only the addresses in the examples are replaced.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import runpy

@@ -10,8 +10,6 @@ To keep the inputs of a long run, minimize them into an empty directory with `bu
 -merge=1 -use_counters=0 DIRECTORY build/fuzz/kept/TARGET build/fuzz/corpus/TARGET`, and pack that.
 """
 
-from __future__ import annotations
-
 import sys
 from base64 import b64decode, b64encode
 from pathlib import Path

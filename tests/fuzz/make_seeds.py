@@ -6,12 +6,10 @@ The seeds are generated once, and the corpus also holds the inputs that the fuzz
 them. When a new kind of file or value needs seeds, run this again and keep the new ones.
 """
 
-from __future__ import annotations
-
 import struct
 import sys
 import tempfile
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta, timezone
 from decimal import Decimal
 from pathlib import Path
 
@@ -24,7 +22,7 @@ DOCUMENTS = [
     {"ints": [0, -17, 127, -129, 2**15, 2**31, -(2**63)], "floats": [1.5, float("nan")]},
     {"bytes": b"\0\1" * 150, "text": "x" * 70, "wide": "é" * 140, "n" * 300: {"a": {"b": []}}},
     {
-        "at": datetime(2024, 2, 29, 23, 59, 59, 999999, tzinfo=timezone.utc),
+        "at": datetime(2024, 2, 29, 23, 59, 59, 999999, tzinfo=UTC),
         "there": datetime(1900, 1, 1, tzinfo=timezone(timedelta(hours=5, minutes=45))),
     },
     {f"k{n}": n for n in range(20)},

@@ -1,7 +1,5 @@
 """Replays the corpus of the fuzz target for runs and the run manifest, for test_corpus.py."""
 
-from __future__ import annotations
-
 import struct
 import tempfile
 from pathlib import Path

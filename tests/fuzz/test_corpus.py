@@ -5,8 +5,6 @@ same bytes. The fuzz targets check more (tests/fuzz/*.c, `make fuzz`); this file
 tests, and under sanitizers in `make asan`.
 """
 
-from __future__ import annotations
-
 import re
 import struct
 import tempfile
@@ -205,7 +203,7 @@ def accepts(target, data):
         target(data)
     except SchemaError:  # not a reader's error: a decoded value could not be encoded
         raise
-    except (CorruptionError, ValueError):
+    except CorruptionError, ValueError:
         return False
     return True
 

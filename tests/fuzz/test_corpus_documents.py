@@ -4,8 +4,6 @@ For any bytes, opening and querying either succeed or report a malformed documen
 check each reader in more detail (tests/fuzz/*.c, `make fuzz`).
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

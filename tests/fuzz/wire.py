@@ -1,7 +1,5 @@
 """Replays the corpus of the wire protocol's fuzz targets, for test_corpus.py."""
 
-from __future__ import annotations
-
 import socket
 import tempfile
 from contextlib import closing

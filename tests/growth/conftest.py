@@ -1,7 +1,5 @@
 """The worker that measures a test's calls."""
 
-from __future__ import annotations
-
 import os
 import platform
 import shutil

@@ -1,7 +1,5 @@
 """Every method has a growth case."""
 
-from __future__ import annotations
-
 import inspect
 
 import velocity

@@ -1,7 +1,5 @@
 """The peak memory of the commands that stream a database does not grow with it."""
 
-from __future__ import annotations
-
 import sys
 from contextlib import ExitStack
 

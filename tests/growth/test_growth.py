@@ -1,7 +1,5 @@
 """The work of each method grows with the database no more than its case declares."""
 
-from __future__ import annotations
-
 from importlib.util import find_spec
 
 import pytest

@@ -1,7 +1,5 @@
 """The memory of joins, sorts and pages follows the cache and the result, not the collection."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,12 +1,10 @@
 """The job store for APScheduler, shared by several schedulers in one process."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import sys
 import threading
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -93,7 +91,7 @@ def leading(scheduler):
 
 
 def now():
-    return datetime.now(timezone.utc)
+    return datetime.now(UTC)
 
 
 def test_a_job_of_another_scheduler_wakes_the_leader_and_fires_once(start, add, fired):

@@ -1,7 +1,5 @@
 """Without its framework, each of these backends raises an ImportError that names the extra."""
 
-from __future__ import annotations
-
 import importlib
 import sys
 

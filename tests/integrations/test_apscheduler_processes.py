@@ -1,13 +1,11 @@
 """Schedulers in separate processes, which exit or are killed in mid-job."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import signal
 import subprocess
 import sys
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 
@@ -49,7 +47,7 @@ def start(stack, directory, url, kind, lease=0.5, rerun=False):
 
 
 def run_jobs(client, directory, numbers):
-    names, now = [f"job {number}" for number in numbers], datetime.now(timezone.utc)
+    names, now = [f"job {number}" for number in numbers], datetime.now(UTC)
     for number, name in enumerate(names):
         trigger = {"trigger": "interval", "hours": 1, "next_run_time": now} if number % 2 else {}
         client.add_job(record, args=(directory, name), **trigger)

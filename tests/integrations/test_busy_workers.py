@@ -1,7 +1,5 @@
 """A site stays available while a task holds the GIL of the worker that has opened the directory."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

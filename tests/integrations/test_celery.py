@@ -1,12 +1,10 @@
 """The Celery transport, result backend and scheduler, without workers."""
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import importlib
 import sys
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -24,7 +22,7 @@ from support.waiting import DEADLINE, eventually, repeat_until
 from velocity.celery import Scheduler
 from velocity.py.integrations.databases import database
 
-LONG_AGO = datetime(2000, 1, 1, tzinfo=timezone.utc)
+LONG_AGO = datetime(2000, 1, 1, tzinfo=UTC)
 
 
 @pytest.fixture
@@ -217,7 +215,7 @@ def test_the_parts_of_a_chord_are_renewed_once_in_each_time_to_live(app, url, ag
     app.backend.set_chord_size("group", 100)
     for index in range(60):
         finish_part(app, index)
-    chords, now = database(url)["celery_chords"], datetime.now(timezone.utc)
+    chords, now = database(url)["celery_chords"], datetime.now(UTC)
     chords.update(app.backend.get_key_for_chord("group"), age)
     finish_part(app, 60)
     finish_part(app, 61)

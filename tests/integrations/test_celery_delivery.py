@@ -1,7 +1,5 @@
 """Which messages a consumer of the Celery transport receives, and in which order."""
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import random

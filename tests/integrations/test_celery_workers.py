@@ -1,7 +1,5 @@
 """Real workers and beat processes of Celery. They are killed, and so are their servers."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import subprocess

@@ -1,7 +1,5 @@
 """One table of conditions, for every kind of worker."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import random

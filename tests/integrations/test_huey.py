@@ -1,7 +1,5 @@
 """VelocityHuey, with the steps of a worker made one by one."""
 
-from __future__ import annotations
-
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor

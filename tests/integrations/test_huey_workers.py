@@ -1,7 +1,5 @@
 """Real consumers of Huey, killed in mid-task."""
 
-from __future__ import annotations
-
 import contextlib
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The frameworks use their data after an export without schemas and an import."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 
 import pytest

@@ -1,7 +1,5 @@
 """Only the module `framework` of each integration uses private names of its framework."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import re

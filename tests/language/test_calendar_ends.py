@@ -1,12 +1,12 @@
 """Only a result has to be within the years 1 to 9999, and no value on the way to it."""
 
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
 
 import velocity
 
-UTC = timezone.utc
+UTC = UTC
 FIRST, LAST = datetime(1, 1, 1, tzinfo=UTC), datetime(9999, 12, 31, tzinfo=UTC)
 DAY = timedelta(days=1)
 

@@ -1,8 +1,6 @@
 """Edge cases of the query language. The last value of each case in edges.json is the result from
 MongoDB 8.3.7."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

@@ -1,12 +1,10 @@
 """The core's evaluator gives the results and the errors of the Python stages."""
 
-from __future__ import annotations
-
 import math
 import tracemalloc
 from collections import Counter
 from contextlib import contextmanager
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from unittest.mock import patch
 
 import pytest
@@ -175,7 +173,7 @@ def test_filters_with_expressions_are_the_same_as_in_python(db, noise):
 
 def test_dates_are_the_same_as_in_python(db, seen):
     start, collection = (
-        datetime(1895, 12, 20, 23, 30, tzinfo=timezone.utc),
+        datetime(1895, 12, 20, 23, 30, tzinfo=UTC),
         db.create_collection("c"),
     )
     days = [round(year * 365.2425) + day for year in (0, 4, 104, 109, 125) for day in range(8, 18)]

@@ -1,7 +1,5 @@
 """$expr uses indexes where it compares a field with a value, and gives the same as without them."""
 
-from __future__ import annotations
-
 import itertools
 import random
 

@@ -1,7 +1,5 @@
 """Every expression operator behaves as MongoDB documents it, in a pipeline and in $expr."""
 
-from __future__ import annotations
-
 import math
 
 import pytest

@@ -1,10 +1,8 @@
 """The core evaluates $jsonSchema exactly as language/json_schema.py does."""
 
-from __future__ import annotations
-
 import math
 import random
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 
@@ -19,7 +17,7 @@ from velocity.py.language.schema_tests import tests_of as translated
 NAMES = ["a", "b", "0", "é", "$x", "a", "b", "0", "_id", "a.b", ""]
 NUMBERS = [0, 1, -0.0, 1.0, 1.5, 2**31 - 1, 2**31, -(2**31), 2**53 + 1, 2.0**53, math.inf, math.nan]
 SCALARS = [*NUMBERS, None, True, False, "", "a", "ab", "é\n", b"a"]
-TIME = datetime(2020, 1, 1, tzinfo=timezone.utc)
+TIME = datetime(2020, 1, 1, tzinfo=UTC)
 TYPES = ["object", "array", "string", "boolean", "null", "number"]
 BSON_TYPES = ["object", "array", "bool", "int", "long", "double", "date", "binData", "decimal"]
 

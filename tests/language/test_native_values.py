@@ -1,7 +1,7 @@
 """Expressions and stages on decimals, dates and naive datetimes, in an unusable decimal context."""
 
 from contextlib import suppress
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal as D
 from itertools import product
 
@@ -13,7 +13,7 @@ from velocity import QueryError, SchemaError
 from velocity.py.language.expressions.registry import all_operators
 
 DAY, NOON = date(2026, 1, 31), datetime(2026, 1, 31, 12)
-AWARE = NOON.replace(tzinfo=timezone.utc)
+AWARE = NOON.replace(tzinfo=UTC)
 
 
 @pytest.fixture

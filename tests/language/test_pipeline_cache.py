@@ -2,7 +2,7 @@
 
 import gc
 import weakref
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 from decimal import Decimal
 
 import pytest
@@ -108,7 +108,7 @@ def test_other_values_give_the_results_of_a_new_pipeline(db, seed):
     ],
 )
 def test_equal_values_of_other_types_are_kept_apart(jobs, stage):
-    noon = datetime(2026, 1, 1, 12, tzinfo=timezone.utc)
+    noon = datetime(2026, 1, 1, 12, tzinfo=UTC)
     times = [noon, noon.astimezone(timezone(timedelta(hours=2))), noon.replace(tzinfo=None)]
     others = [
         2**64,
@@ -153,7 +153,7 @@ def test_an_invalid_filter_is_reported_with_its_stage(jobs):
 @pytest.mark.parametrize("now", ["$$NOW", {"$add": ["$$NOW", 0]}, {"$toDate": "$$NOW"}])
 def test_each_call_has_its_own_time(jobs, now):
     for year in (2001, 2002):
-        time = datetime(year, 1, 1, tzinfo=timezone.utc)
+        time = datetime(year, 1, 1, tzinfo=UTC)
         with fixed_time(int(time.timestamp()) * 10**9):
             assert jobs.aggregate([{"$limit": 1}, {"$set": {"at": now}}])[0]["at"] == time
 
@@ -281,7 +281,7 @@ def test_an_expression_keeps_its_values_for_a_declined_document():
 
 
 def test_each_expression_has_its_own_time(jobs):
-    start = datetime(2030, 1, 1, tzinfo=timezone.utc)
+    start = datetime(2030, 1, 1, tzinfo=UTC)
     for days in (-1, 1, -1):
         with fixed_time(int((start + timedelta(days)).timestamp()) * 10**9):
             found = matching(jobs, {"$cond": [{"$gt": ["$$NOW", start]}, 1, 0]})

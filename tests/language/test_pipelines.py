@@ -1,7 +1,5 @@
 """Stages behave as MongoDB documents them, with and without indexes; $out and $merge write."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

@@ -1,7 +1,5 @@
 """Errors suggest the nearest name for a misspelt stage, operator, option, schema key or type."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

@@ -1,7 +1,5 @@
 """Array element updates, pipeline updates and related operators, as MongoDB documents them."""
 
-from __future__ import annotations
-
 import pytest
 
 from velocity import BatchOperation, QueryError

@@ -1,7 +1,5 @@
 """Tests on real MongoDB servers. `make test-sharded` runs them."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

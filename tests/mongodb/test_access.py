@@ -1,7 +1,5 @@
 """TLS, credentials and privileges."""
 
-from __future__ import annotations
-
 import logging
 import re
 import subprocess

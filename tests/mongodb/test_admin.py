@@ -1,7 +1,5 @@
 """stats, health, metrics, calls and compact on MongoDB."""
 
-from __future__ import annotations
-
 import json
 import time
 

@@ -1,7 +1,5 @@
 """Backups of a MongoDB database: complete, consistent and atomic."""
 
-from __future__ import annotations
-
 import random
 import subprocess
 import sys

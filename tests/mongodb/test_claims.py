@@ -1,7 +1,5 @@
 """Claims by several processes, on a sharded collection and on one shard."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

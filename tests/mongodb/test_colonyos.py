@@ -1,7 +1,5 @@
 """The ColonyOS adapter on MongoDB, with several client processes. See also tests/colonyos."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 
 import pymongo

@@ -1,7 +1,5 @@
 """Every command with --connect mongodb://..."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

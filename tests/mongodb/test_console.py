@@ -1,7 +1,5 @@
 """`velocity ui` on MongoDB."""
 
-from __future__ import annotations
-
 from support.console import attached, fetch, request
 from support.mongodb import TIMEOUT
 from support.waiting import DEADLINE, eventually

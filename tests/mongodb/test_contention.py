@@ -1,7 +1,5 @@
 """No write starves, however often other clients write its documents."""
 
-from __future__ import annotations
-
 import itertools
 import threading
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """velocity.copy to and from MongoDB."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

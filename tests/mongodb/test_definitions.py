@@ -1,7 +1,5 @@
 """Collections, schemas and indexes that another client changes, or dies while changing."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import time

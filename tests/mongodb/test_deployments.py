@@ -1,7 +1,5 @@
 """Deployments other than a sharded cluster: a replica set works, and the rest get clear errors."""
 
-from __future__ import annotations
-
 import socket
 
 import pytest

@@ -1,7 +1,5 @@
 """Stored documents satisfy their validators, so `mongorestore` restores all of them."""
 
-from __future__ import annotations
-
 import gzip
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Errors have no documents, and the server's error codes mean what the backend assumes."""
 
-from __future__ import annotations
-
 import traceback
 
 import pytest

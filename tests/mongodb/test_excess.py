@@ -1,7 +1,5 @@
 """Calls that transfer far more than they return say so."""
 
-from __future__ import annotations
-
 import warnings
 
 import pytest

@@ -1,7 +1,5 @@
 """Killed clients, time limits, unresponsive shards, and a failover in a growing cluster."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import os

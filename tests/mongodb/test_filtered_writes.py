@@ -1,7 +1,5 @@
 """`update_where`, `delete_where` and `$out` while another client writes their matches."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 

@@ -1,9 +1,7 @@
 """MongoDB's indexes serve the queries, and accept the documents, that the embedded engine's do."""
 
-from __future__ import annotations
-
 import math
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 
 import pytest
@@ -17,7 +15,7 @@ from velocity.py.records.index_info import IndexDefinition
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::velocity.UsageWarning")]
 
 SIZE, FEW = 600, 30
-START = datetime(2026, 1, 1, tzinfo=timezone.utc)
+START = datetime(2026, 1, 1, tzinfo=UTC)
 INDEXES = ["n", "name", "sales.2026", "scores.1", "7", "hash", "at", "day", "price", "tags", "null"]
 INDEXES += [["group", "-n"], "items.sku"]
 

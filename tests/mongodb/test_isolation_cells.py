@@ -1,7 +1,5 @@
 """MongoDB's cells in the manual's table of isolation guarantees hold."""
 
-from __future__ import annotations
-
 from functools import partialmethod
 
 import pytest

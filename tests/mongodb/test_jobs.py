@@ -1,7 +1,5 @@
 """Changes of definitions as jobs: their results, their transfers, and owners that are killed."""
 
-from __future__ import annotations
-
 import os
 import random
 import signal

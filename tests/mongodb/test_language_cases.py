@@ -1,7 +1,5 @@
 """The cases of the query language's own tests have the same results on MongoDB."""
 
-from __future__ import annotations
-
 import itertools
 
 import pytest

@@ -3,8 +3,6 @@
 `make large-copy` runs it with five million documents.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

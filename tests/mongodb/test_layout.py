@@ -1,8 +1,6 @@
 """The layout of documents in BSON."""
 
-from __future__ import annotations
-
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 
 import bson
 import pytest
@@ -16,7 +14,7 @@ from velocity.py.external.primitives import Record
 from velocity.py.mongodb.layout import decode_record, encode_record, encode_value, id_range
 
 DAY = timedelta(days=1, microseconds=-1)
-times = st.datetimes(timezones=st.timedeltas(-DAY, DAY).map(timezone) | st.just(timezone.utc))
+times = st.datetimes(timezones=st.timedeltas(-DAY, DAY).map(timezone) | st.just(UTC))
 names = strategies.text | st.text("$~._\0idv5f", max_size=4) | st.sampled_from(["_id", "_v"])
 values = st.recursive(
     strategies.scalars | times,

@@ -1,7 +1,5 @@
 """asyncio, forks, closing, and the threads of a connection."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import subprocess

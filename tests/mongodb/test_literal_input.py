@@ -1,7 +1,5 @@
 """Users' values and names never become operators, variables or metadata in MongoDB."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,12 +1,10 @@
 """Cursors and scans keep their position, and their work does not depend on what they do not read."""
 
-from __future__ import annotations
-
 import io
 import math
 import os
 from contextlib import contextmanager, redirect_stdout, suppress
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal
 from itertools import islice
 from random import Random
@@ -28,7 +26,7 @@ SIZE = 2000
 IDS = [f"{n:04}" for n in range(SIZE)]
 SCALARS = [
     None, math.nan, -math.inf, 0, 1, 1.0, Decimal("1.5"), "", "a", False, True, date(2026, 1, 1),
-    datetime(2026, 1, 1), datetime(2026, 1, 1, tzinfo=timezone.utc),
+    datetime(2026, 1, 1), datetime(2026, 1, 1, tzinfo=UTC),
 ]  # fmt: skip
 LISTS = [*SCALARS, [], [], [None], [0, "a"], [1, 2], [True, math.nan]]
 ANY = [*LISTS, b"b", b"aa", {"x": 1}, {"x": "a"}, [[1]], [{"x": 2}, {}]]

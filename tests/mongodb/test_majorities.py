@@ -1,7 +1,5 @@
 """Calls finish with a majority of a replica set, and end without one."""
 
-from __future__ import annotations
-
 import signal
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress

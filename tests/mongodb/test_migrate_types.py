@@ -1,7 +1,5 @@
 """migrate_types on MongoDB, with other clients and with failures."""
 
-from __future__ import annotations
-
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Calls during and after the commands with which an administrator moves data between shards."""
 
-from __future__ import annotations
-
 import contextlib
 from concurrent.futures import ThreadPoolExecutor
 

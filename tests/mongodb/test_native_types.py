@@ -1,7 +1,5 @@
 """Decimals, dates and naive datetimes on MongoDB, with Python as the oracle."""
 
-from __future__ import annotations
-
 import operator
 import random
 from datetime import date, datetime, timedelta, timezone

@@ -1,7 +1,5 @@
 """A real build of release 0.2.0 as a client. `make upgrade` runs it."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Each reading call sees one committed state, and so do all reads of `db.snapshot()`."""
 
-from __future__ import annotations
-
 import gc
 import json
 from concurrent.futures import ThreadPoolExecutor

@@ -3,8 +3,6 @@
 The embedded engine gives the result and the documents of a call that is applied exactly once.
 """
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from itertools import count

@@ -1,8 +1,6 @@
 """Ordinary reports run in MongoDB, and the others fetch only the fields that they read."""
 
-from __future__ import annotations
-
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 from decimal import Decimal
 
 import pymongo
@@ -14,7 +12,7 @@ from support.mongodb_traffic import received
 from velocity import PerformanceWarning, QueryError
 
 SIZE = 1200
-START = datetime(2026, 1, 1, tzinfo=timezone.utc)
+START = datetime(2026, 1, 1, tzinfo=UTC)
 ITEMS = ["pen", "ink", "pad"]
 
 

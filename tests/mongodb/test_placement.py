@@ -1,7 +1,5 @@
 """Collections with `shard=False` are spread over the shards, each on one of them."""
 
-from __future__ import annotations
-
 import itertools
 from collections import Counter
 

@@ -1,10 +1,8 @@
 """MongoDB sends only what a call needs, and the results are those of the embedded engine."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import dataclass
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta, timezone
 from random import Random
 
 import bson
@@ -18,7 +16,7 @@ from support.waiting import run_async
 
 CASES = int(os.environ.get("VELOCITY_TEST_CASES", "150"))
 NAMES = ["a", "a", "b", "b", "c", "_v", "0", "_id"]
-ZONES = [None, timezone.utc, timezone(timedelta(hours=2))]
+ZONES = [None, UTC, timezone(timedelta(hours=2))]
 SCALARS = [None, 0, 1, 2, 1.5, "x", True, b"y"]
 TIMES = [date(2026, 1, 2), *(datetime(2026, 1, 1, tzinfo=zone) for zone in ZONES)]
 TEXT = "x" * 10_000

@@ -1,9 +1,7 @@
 """Which part of a query MongoDB runs, as `explain` reports it and as the traffic shows it."""
 
-from __future__ import annotations
-
 import json
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -13,7 +11,7 @@ from support.mongodb_traffic import received
 from velocity import ConfigError, QueryError, Schema
 
 SIZE = 3000
-START = datetime(2026, 1, 1, tzinfo=timezone.utc)
+START = datetime(2026, 1, 1, tzinfo=UTC)
 EVEN = {"$expr": {"$eq": [{"$bitAnd": ["$n", 1]}, 0]}}  # only our engine evaluates it
 
 

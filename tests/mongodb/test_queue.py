@@ -1,7 +1,5 @@
 """Workers of a queue in MongoDB die, also within a commit."""
 
-from __future__ import annotations
-
 import pymongo
 
 from support.cluster.deployment import retried

@@ -1,7 +1,5 @@
 """What the calls of a queue cost with many workers and many jobs."""
 
-from __future__ import annotations
-
 import time
 from contextlib import ExitStack, closing
 

@@ -1,7 +1,5 @@
 """A queue whose workers run release 0.3.0, which never unblocks a job that has attempts."""
 
-from __future__ import annotations
-
 import velocity
 from support.mongodb import TIMEOUT, new_database
 from support.queues import HOUR

@@ -1,7 +1,5 @@
 """The rules of a queue across clients, on sharded collections, and after a copy."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

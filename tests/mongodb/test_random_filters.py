@@ -1,7 +1,5 @@
 """Filters that MongoDB evaluates in its own way, with the embedded engine as the oracle."""
 
-from __future__ import annotations
-
 import os
 import re
 from contextlib import suppress

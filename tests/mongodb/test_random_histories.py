@@ -4,8 +4,6 @@ Unlike tests/conformance/test_differential.py, the calls concentrate on unique i
 expiry, and two clients take turns, so that one often has an outdated definition.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections import Counter
 

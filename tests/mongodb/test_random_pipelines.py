@@ -1,7 +1,5 @@
 """Random pipelines and $expr filters, with the embedded engine as the oracle."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

@@ -1,7 +1,5 @@
 """Random filters, sorts, groups and distinct values, with the embedded engine as the oracle."""
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """What a user with only the role readWrite can do, and what the other calls leave behind."""
 
-from __future__ import annotations
-
 import threading
 import uuid
 from concurrent.futures import ThreadPoolExecutor

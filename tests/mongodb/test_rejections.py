@@ -1,7 +1,5 @@
 """A call that the server's limits or settings rule out raises a clear error."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

@@ -1,7 +1,5 @@
 """Writes that are in flight while another client renames their collection."""
 
-from __future__ import annotations
-
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor

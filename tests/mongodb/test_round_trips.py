@@ -1,7 +1,5 @@
 """The number of commands that a call sends to MongoDB, and where its documents are stored."""
 
-from __future__ import annotations
-
 import threading
 from contextlib import contextmanager
 from datetime import datetime, timedelta, timezone

@@ -3,8 +3,6 @@
 Each anomaly has a control, in which it occurs because one rule of the commit is replaced.
 """
 
-from __future__ import annotations
-
 import contextlib
 import random
 

@@ -1,7 +1,5 @@
 """`update_where`, `delete_where` and `clear` run on the shards."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

@@ -1,10 +1,8 @@
 """Writes of one document, most of which MongoDB computes, compared with the embedded engine."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 
 import pymongo
 import pytest
@@ -15,7 +13,7 @@ from support.same import same
 from support.waiting import after_expiry
 
 NEPAL = timezone(timedelta(hours=5, minutes=45))
-AT = datetime(2024, 2, 29, 12, 0, 0, 123457, timezone.utc)
+AT = datetime(2024, 2, 29, 12, 0, 0, 123457, UTC)
 ODD = ["$set", "$$ROOT", "$_v.v", "$n", "_v", "_v.v", "_id", "a.b", ".", "a\0b", "", "~", "~5f76"]
 NAMES = ["n", "s", "0", "_v", "_v.v", "_id", "a.b", "a\0b", "", "~5f76", "$set"]
 IDS = ["a", "$_id", "$$ROOT", "a.b\0"]
@@ -187,7 +185,7 @@ def test_an_expired_document_is_absent_while_mongodb_still_stores_it(db, url):
         [name] = [each for each in database.list_collection_names() if "expiring" in each]
         database[name].drop_index("expiry")
         jobs.put_many(((id, {"n": 1}) for id in "abcd"), ttl=0.05)
-        later = datetime.now(timezone.utc) + timedelta(seconds=0.05)
+        later = datetime.now(UTC) + timedelta(seconds=0.05)
         assert after_expiry(later, lambda: jobs.get("a")) is None
         assert (len(jobs), list(jobs), jobs.find().total, jobs.distinct("n")) == (0, [], 0, [])
         assert jobs.get_many("a b".split()) == [None, None]

@@ -1,7 +1,5 @@
 """A query finds each document once while writes move its index entry, or raises."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 
 import pytest

@@ -1,7 +1,5 @@
 """Sorts that MongoDB rejects, or whose keys the client must read again."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta, timezone
 
 import pytest

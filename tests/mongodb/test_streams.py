@@ -1,12 +1,10 @@
 """Queries stream in constant memory, close their cursors and never return expired documents."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess
 import sys
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pymongo
 import pytest
@@ -109,7 +107,7 @@ def test_expired_documents_are_invisible_to_every_query(shop):
     things.put("gone", {"n": 1, "same": 1}, ttl=3600)
     postponed = {"name": "expiry", "expireAfterSeconds": 2**31 - 1}  # so MongoDB keeps the document
     stored(things).database.command("collMod", stored(things).name, index=postponed)
-    past = datetime(2020, 1, 1, tzinfo=timezone.utc)
+    past = datetime(2020, 1, 1, tzinfo=UTC)
     expiry = {"_v.e": int(past.timestamp()) * 10**9, "_v.x": past}
     stored(things).update_one({"_id": "gone"}, {"$set": expiry})
     assert stored(things).count_documents({}) == 2

@@ -1,7 +1,5 @@
 """Strong reads wait for no periodic flush of a journal, and a deposed primary cannot serve one."""
 
-from __future__ import annotations
-
 import signal
 import time
 from contextlib import ExitStack

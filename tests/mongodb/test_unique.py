@@ -1,7 +1,5 @@
 """Unique indexes and upserts with concurrent clients on a sharded cluster."""
 
-from __future__ import annotations
-
 import contextlib
 
 import pytest

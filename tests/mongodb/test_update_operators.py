@@ -1,11 +1,9 @@
 """Update operators run in MongoDB, with the results of the embedded engine."""
 
-from __future__ import annotations
-
 import random
 import re
 from collections import Counter
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta, timezone
 from decimal import Decimal
 
 import pytest
@@ -15,7 +13,7 @@ from support.mongodb import TIMEOUT, new_database
 from support.mongodb_traffic import exchanged, received
 from support.threads import run_threads
 
-AT = datetime(2024, 2, 29, 12, 0, 0, 123457, timezone.utc)
+AT = datetime(2024, 2, 29, 12, 0, 0, 123457, UTC)
 ZONED = AT.astimezone(timezone(timedelta(hours=5, minutes=45)))
 NUMBERS = [0, 1, -1, 2, 7, 1.0, 0.0, 0.1, -2.5, 2**31 - 1]
 RARE_NUMBERS = [
@@ -219,7 +217,7 @@ def test_each_update_of_a_large_hot_document_is_one_small_command(db):
     hot.create_index("profile.mail", unique=True)
     hot.create_index("tags")
     hot.put("a", {"text": "x" * 100_000, "tags": list(range(500)), "profile": {"mail": "m"}})
-    began = datetime.now(timezone.utc)
+    began = datetime.now(UTC)
 
     def work(me):
         update = {"$inc": {"profile.visits": 1}, "$currentDate": {"profile.seen": True}}
@@ -230,7 +228,7 @@ def test_each_update_of_a_large_hot_document_is_one_small_command(db):
         run_threads(work, 12)
     assert seen.names == ["findAndModify"] * 48 and max(seen.sizes) < 5000
     assert (hot["a"]["profile"]["visits"], len(hot["a"]["tags"])) == (48, 548)
-    assert began <= hot["a"]["profile"]["seen"] <= datetime.now(timezone.utc)
+    assert began <= hot["a"]["profile"]["seen"] <= datetime.now(UTC)
 
 
 @pytest.mark.parametrize(

@@ -1,7 +1,5 @@
 """Upserts conflict only with commits that could see or change their key."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import threading

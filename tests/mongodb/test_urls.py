@@ -1,7 +1,5 @@
 """URLs: what is accepted, and that no error shows a password."""
 
-from __future__ import annotations
-
 import random
 import socket
 from urllib.parse import quote_plus

@@ -1,7 +1,5 @@
 """Change streams on a sharded cluster: their events, order and positions."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random

@@ -1,7 +1,5 @@
 """The streams behind the watches of one client: sharing, memory and closing."""
 
-from __future__ import annotations
-
 import threading
 import tracemalloc
 from concurrent.futures import ThreadPoolExecutor

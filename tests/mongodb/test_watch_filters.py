@@ -1,7 +1,5 @@
 """Filtered change streams: what they transfer, and that their positions are those of all others."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from concurrent.futures import ThreadPoolExecutor

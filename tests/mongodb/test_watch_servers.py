@@ -1,7 +1,5 @@
 """Change streams on servers with particular settings: expiry, a short oplog and idle shards."""
 
-from __future__ import annotations
-
 import pymongo
 import pytest
 

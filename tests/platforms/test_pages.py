@@ -1,7 +1,5 @@
 """Large documents work with every page size. This test also runs under support/imitation."""
 
-from __future__ import annotations
-
 import random
 
 import velocity

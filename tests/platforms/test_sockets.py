@@ -1,7 +1,5 @@
 """Sockets behave alike on Linux and macOS. These tests also run under support/imitation."""
 
-from __future__ import annotations
-
 import os
 import socket
 import struct

@@ -1,7 +1,5 @@
 """A cluster that has compacted its Raft log. It is prepared once, and each test gets a copy."""
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 import socket

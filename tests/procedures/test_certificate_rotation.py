@@ -1,7 +1,5 @@
 """Certificates and their CA are replaced under load, without a restart."""
 
-from __future__ import annotations
-
 import shutil
 import signal
 import socket

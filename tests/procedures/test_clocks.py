@@ -1,9 +1,7 @@
 """A node with a wrong clock neither releases locks nor shifts the cluster's time."""
 
-from __future__ import annotations
-
 import sys
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -23,16 +21,16 @@ def check_locks(site, name):
         locks = db["locks"]
         with pytest.raises(velocity.DuplicateKeyError):
             retried(lambda: locks.insert("long", {"holder": "B"}))
-        began = datetime.now(timezone.utc)
+        began = datetime.now(UTC)
         retried(lambda: locks.put("short", {}, ttl=1))
-        latest = datetime.now(timezone.utc) + timedelta(seconds=1) + TOLERANCE
+        latest = datetime.now(UTC) + timedelta(seconds=1) + TOLERANCE
         eventually(lambda: locks.get("short") is None, every=0.05)
-        assert datetime.now(timezone.utc) >= began + timedelta(seconds=1)
+        assert datetime.now(UTC) >= began + timedelta(seconds=1)
         assert after_expiry(latest, lambda: locks["long"])["holder"] == "A"
 
         retried(lambda: locks.put("new", {}, ttl=3600))
         taken = locks["new"].expires - timedelta(seconds=3600)
-        assert began <= taken <= datetime.now(timezone.utc) + TOLERANCE
+        assert began <= taken <= datetime.now(UTC) + TOLERANCE
 
 
 @pytest.mark.parametrize("error", [DAY, -DAY], ids=["ahead", "behind"])
@@ -49,7 +47,7 @@ def test_one_wrong_clock_changes_no_expiry(site, role, error):
         with site.connect(wrong) as db:  # a local collection shows the node's own clock
             local = db.create_collection(f"local{seconds}")
             local.put("a", {})
-            ahead = local["a"].modified - datetime.now(timezone.utc)
+            ahead = local["a"].modified - datetime.now(UTC)
             assert round(ahead.total_seconds() / DAY) == seconds / DAY
         for name in wrong, min(site.processes.keys() - {wrong}):
             check_locks(site, name)

@@ -1,7 +1,5 @@
 """The procedures of cluster-recovery.md."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from functools import partial

@@ -1,7 +1,5 @@
 """The procedures of clustering.md, and the completeness of the tests of the guide."""
 
-from __future__ import annotations
-
 import json
 import re
 

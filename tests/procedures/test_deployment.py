@@ -1,7 +1,5 @@
 """The procedures of cluster-deployment.md. The fixture `image` follows "Starting a cluster"."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

@@ -1,7 +1,5 @@
 """The procedures of cluster-maintenance.md."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from functools import partial

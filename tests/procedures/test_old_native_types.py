@@ -1,7 +1,5 @@
 """A real build of release 0.2.0 refuses native types, in each role. `make upgrade` runs this."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from contextlib import ExitStack

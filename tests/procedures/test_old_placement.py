@@ -1,7 +1,5 @@
 """`shard=False` beside a real build of release 0.2.0. `make upgrade` runs this."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 

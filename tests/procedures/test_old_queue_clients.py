@@ -1,7 +1,5 @@
 """Queues with a real build of release 0.2.0, as the client and as the owner. `make upgrade` runs it."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 

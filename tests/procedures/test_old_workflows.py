@@ -1,7 +1,5 @@
 """Workflows that a real build of release 0.2.0 has begun, or shares. `make upgrade` runs this."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

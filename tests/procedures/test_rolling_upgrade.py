@@ -1,14 +1,12 @@
 """Rolling upgrades from real builds of earlier releases. `make upgrade` builds them and runs these."""
 
-from __future__ import annotations
-
 import dataclasses
 import itertools
 import os
 import re
 import subprocess
 import sys
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from functools import partial
 
 import pytest
@@ -230,7 +228,7 @@ def apply_an_expression_late(nodes, jobs):
     late = nodes.followers()[0]
     nodes.stop(late)
     for _ in repeat_until(lambda: jobs.count({"state": "running"})):
-        end = datetime.now(timezone.utc) + timedelta(seconds=2)
+        end = datetime.now(UTC) + timedelta(seconds=2)
         jobs.put("a", {"state": "running", "until": end})
         jobs.update_where({"$expr": {"$lt": ["$until", "$$NOW"]}}, {"state": "waiting"})
     after_expiry(end, lambda: None)

@@ -1,7 +1,5 @@
 """The routine operations of a large cluster, one after another, while its workers run."""
 
-from __future__ import annotations
-
 import os
 import shutil
 

@@ -1,7 +1,5 @@
 """How many failures a cluster of each size survives."""
 
-from __future__ import annotations
-
 import contextlib
 
 import pytest

@@ -1,7 +1,5 @@
 """The ways out of a cluster that release 0.3.0 has left suspended for lack of disk space."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 import shlex

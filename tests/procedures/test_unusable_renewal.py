@@ -1,7 +1,5 @@
 """Nodes keep their certificates if a renewal would cut them off, and apply revocation lists."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest

@@ -1,7 +1,5 @@
 """Forked web workers on the machine of a node."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -1,10 +1,8 @@
 """Pipelines agree with the naive evaluator; $group gives the same result in the core and
 in Python."""
 
-from __future__ import annotations
-
 import math
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
 from hypothesis import example, given, settings
@@ -16,9 +14,9 @@ from support.models import naive_aggregate as naive
 NAMES = "abcd"
 times = st.sampled_from(
     [
-        datetime(2026, 1, 1, tzinfo=timezone.utc),
+        datetime(2026, 1, 1, tzinfo=UTC),
         datetime(2026, 1, 1, 2, tzinfo=timezone(timedelta(hours=2))),  # the same instant
-        datetime(2026, 1, 2, tzinfo=timezone.utc),
+        datetime(2026, 1, 2, tzinfo=UTC),
     ]
 )
 numbers = st.one_of(
@@ -175,7 +173,7 @@ def canonical(value):
         return [canonical(item) for item in value]
     if isinstance(value, float) and math.isfinite(value) and value.is_integer():
         return int(value)
-    return value.astimezone(timezone.utc) if isinstance(value, datetime) else value
+    return value.astimezone(UTC) if isinstance(value, datetime) else value
 
 
 @pytest.mark.slow

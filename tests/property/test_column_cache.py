@@ -1,11 +1,9 @@
 """Columns agree with the documents before, while and after they are cached, and after writes,
 deletes, expiry, growth, and emptying."""
 
-from __future__ import annotations
-
 from collections import Counter
 from copy import copy
-from datetime import timezone
+from datetime import UTC
 from random import Random
 
 import pytest
@@ -118,7 +116,7 @@ class Model:
 
 def shown(row) -> str:
     """Distinguish values that `==` does not. A column returns datetimes in UTC."""
-    return repr([v.astimezone(timezone.utc) if hasattr(v, "astimezone") else v for v in row])
+    return repr([v.astimezone(UTC) if hasattr(v, "astimezone") else v for v in row])
 
 
 @pytest.mark.slow

@@ -1,8 +1,6 @@
 """Columns against a loop over the documents, in memory and from disk."""
 
-from __future__ import annotations
-
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 from hypothesis import given
@@ -15,7 +13,7 @@ from support.strategies import documents, names
 
 def as_column(value):
     """A column returns datetimes in UTC."""
-    return value.astimezone(timezone.utc) if isinstance(value, datetime) else value
+    return value.astimezone(UTC) if isinstance(value, datetime) else value
 
 
 def check(collection, model, wanted):

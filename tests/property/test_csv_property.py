@@ -1,7 +1,5 @@
 """CSV and TSV: exports round-trip or warn, pyarrow changes no result, and no input crashes."""
 
-from __future__ import annotations
-
 import csv
 import io
 import math

@@ -1,7 +1,5 @@
 """The whole database against a plain dict, in each mode, with reopen and compaction among the steps."""
 
-from __future__ import annotations
-
 import sys
 import tempfile
 from pathlib import Path
@@ -205,7 +203,7 @@ class Machine(RuleBasedStateMachine):
                     arguments = (name, id) if kind == "delete" else (name, id, fields)
                     try:
                         model.apply(op)
-                    except (Absent, Present):
+                    except Absent, Present:
                         with pytest.raises((NotFoundError, DuplicateKeyError)):
                             getattr(tx, kind)(*arguments)
                     else:

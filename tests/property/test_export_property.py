@@ -1,7 +1,5 @@
 """An export without a warning is imported unchanged, and ordinary documents cause no warning."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import math
@@ -9,7 +7,7 @@ import random
 import sqlite3
 import struct
 from contextlib import closing
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
 
@@ -20,7 +18,7 @@ for library in ("bson", "msgpack", "openpyxl", "pyarrow", "ruamel.yaml"):
     pytest.importorskip(library)
 
 FORMATS = ["json", "msgpack", "bson", "yaml", "sqlite", "xlsx", "parquet", "arrow"]
-UTC = timezone.utc
+UTC = UTC
 TEXTS = [
     "Oslo", "Åse Ø", "日本語 😀", "007", "1.0", "1e3", "-5", "+47 912", "1_000", "0x1F", "12:30",
     "NO", "yes", "n", "null", "~", "true", "2024-02-29", "2024-02-29T12:00:00Z", "=1+1", "'=1",

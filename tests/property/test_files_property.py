@@ -5,11 +5,9 @@ A type that a format lacks is converted as docs/reference/export.md describes; `
 that.
 """
 
-from __future__ import annotations
-
 import math
 import random
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
 
@@ -28,7 +26,7 @@ TEXTS = [
     "", "a", "0150", "34", "1.5", "true", "=1+1", "+47 912", " x ", "a,b", '"q"', "l1\nl2", "é", "null", "NaN", "-", "'x", "😀",
     "a\tb", "1e999", "[1]", "{}", "\ufeffb", "'=1", "# x", "2024-02-29", "2024-02-29T10:00:00+00:00", "x\x00", "total", "```",
 ]  # fmt: skip
-ZONES = [timezone.utc, timezone(timedelta(hours=5, minutes=30))]
+ZONES = [UTC, timezone(timedelta(hours=5, minutes=30))]
 NAMES = ["a", "b", "c", "name", "x.y", "Total", "é", "n 1"]
 INNER = ["a", "b", "$x", "$date", "$time", "$object", "a.b", "", "é"]
 KINDS = {  # each with a sample value that determines the column's type
@@ -47,7 +45,7 @@ KINDS = {  # each with a sample value that determines the column's type
     ),
     "text": ("word", lambda rng: rng.choice(TEXTS)),
     "time": (
-        datetime(2026, 1, 2, 3, 4, 5, tzinfo=timezone.utc),
+        datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC),
         lambda rng: datetime(
             rng.choice([1969, 2024, 9998]),
             rng.randrange(1, 13),

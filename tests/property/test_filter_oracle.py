@@ -1,8 +1,6 @@
 """Compiled filters agree with a plain Python evaluator on all kinds of documents and filters, and
 encoded values sort like their order keys."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Indexes, batches and queries are correct for documents whose ids have the same 64-bit hash."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import settings
 from hypothesis.stateful import initialize, run_state_machine_as_test

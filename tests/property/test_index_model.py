@@ -1,7 +1,5 @@
 """Indexes checked against plain documents: the ids under each key, after every kind of step."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import settings
 from hypothesis.stateful import run_state_machine_as_test

@@ -1,7 +1,5 @@
 """Merging index ranges agrees with sorting all matches, for any values, arrays and directions."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,10 +1,8 @@
 """Messages between processes round-trip, and corrupt ones are rejected safely."""
 
-from __future__ import annotations
-
 import copy
 import re
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from hypothesis import given
@@ -20,7 +18,7 @@ VALUES = st.recursive(
     | st.floats(allow_nan=False)
     | st.text()
     | st.binary()
-    | st.datetimes(timezones=st.just(timezone.utc))
+    | st.datetimes(timezones=st.just(UTC))
     | st.datetimes()
     | st.timedeltas(),
     lambda inner: (

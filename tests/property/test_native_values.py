@@ -3,7 +3,7 @@
 import decimal
 import random
 from bisect import bisect_left, bisect_right
-from datetime import date, datetime, time, timedelta, timezone
+from datetime import UTC, date, datetime, time, timedelta
 from decimal import Context, Decimal
 from itertools import pairwise
 
@@ -132,7 +132,7 @@ def test_keys_have_the_order_of_values(rng, descending):
 
 
 def test_naive_times_follow_all_aware_ones():
-    latest = datetime.max.replace(tzinfo=timezone.utc)
+    latest = datetime.max.replace(tzinfo=UTC)
     assert value_order(latest, date.min) == -1
     assert order_key(latest) < order_key(date.min)
 
@@ -190,7 +190,7 @@ def test_schema_converts_losslessly(value, kind, expected):
         (FLOAT, [Decimal("0.1")]),
         (DATE, ["2026-02-30", "2026-03-01T00:00:01", datetime(1926, 3, 1, 1), 5]),
         (NAIVE_TIME, ["2026-03-01T08:30:00Z", "2026-03-01T08:30:00.0000001"]),
-        (NAIVE_TIME, [datetime(2026, 3, 1, tzinfo=timezone.utc)]),
+        (NAIVE_TIME, [datetime(2026, 3, 1, tzinfo=UTC)]),
     ],
 )
 def test_schema_rejects_lossy_conversion(kind, values):

@@ -1,7 +1,5 @@
 """A plan cached by query shape returns the same results as a fresh plan, for any values."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """Every kind of plan returns the oracle's result, whether it is fresh or cached, hot or cold."""
 
-from __future__ import annotations
-
 import re
 from functools import cmp_to_key
 from random import Random

@@ -1,8 +1,6 @@
 """Queries agree with plain Python: without an index and with each kind of index, in memory and from
 disk, before and after a reopen, and with cached plans."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st

@@ -1,10 +1,8 @@
 """Sorted queries with a limit agree with sorting in Python, page by page, with and without indexes
 and cached columns."""
 
-from __future__ import annotations
-
 import threading
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from random import Random
 
 import pytest
@@ -16,7 +14,7 @@ from support.models import naive_aggregate as naive
 from support.threads import run_threads
 
 COUNT = 500  # documents: with fewer than 100 nothing is cached
-START = datetime(2024, 1, 1, tzinfo=timezone.utc)
+START = datetime(2024, 1, 1, tzinfo=UTC)
 VALUES = {
     "ints": lambda chance: chance.choice([chance.randrange(-20, 20), 2**62, -(2**63), 2**63 - 1]),
     "few ints": lambda chance: chance.randrange(3),
@@ -118,6 +116,6 @@ def test_top_result_excludes_expired_documents():
         c.put_many((f"d{n}", {"k": n}) for n in range(500))
         for turn in range(50):
             c.put(f"short{turn}", {"k": 1000}, ttl=0.001)
-            before = datetime.now(timezone.utc)
+            before = datetime.now(UTC)
             doc = c.find_one({}, "-k")
             assert doc["k"] == 499 or doc.expires > before

@@ -1,7 +1,5 @@
 """A query on Decimals gives what Python computes from the instances, or raises QueryError."""
 
-from __future__ import annotations
-
 import operator
 import random
 from dataclasses import asdict, dataclass

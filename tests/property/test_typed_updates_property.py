@@ -1,7 +1,5 @@
 """A typed update succeeds exactly if the same untyped update leaves the document readable."""
 
-from __future__ import annotations
-
 import dataclasses
 import itertools
 from typing import Annotated, Any, TypedDict

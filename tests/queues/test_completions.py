@@ -1,7 +1,5 @@
 """The round trips of a transaction that completes many jobs."""
 
-from __future__ import annotations
-
 import cProfile
 
 import pytest

@@ -1,7 +1,5 @@
 """A database releases the resources of a collection that is dropped, renamed or found stale."""
 
-from __future__ import annotations
-
 import gc
 import sysconfig
 import weakref

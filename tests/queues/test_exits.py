@@ -1,7 +1,5 @@
 """Leases when their process exits, or cannot settle its job."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """velocity.from_url."""
 
-from __future__ import annotations
-
 import os
 from urllib.parse import quote
 

@@ -1,7 +1,5 @@
 """No job is lost, and none has its effects twice, when workers and servers are killed."""
 
-from __future__ import annotations
-
 import subprocess
 
 import pytest

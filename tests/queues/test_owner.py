@@ -1,7 +1,5 @@
 """What the owner of a queue does for other processes: waking, its clock, and work without the GIL."""
 
-from __future__ import annotations
-
 import ctypes
 import gc
 import os

@@ -1,11 +1,9 @@
 """Schedules while the database's clock is set forward and back."""
 
-from __future__ import annotations
-
 import threading
 import time
 from contextlib import ExitStack
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 
@@ -93,7 +91,7 @@ def test_a_clock_that_has_been_reset_moves_no_schedule(tmp_path):
     with velocity.open(tmp_path) as db:
         db.queue("jobs").schedule("a", 0, every=DAY)
         stored = db.queue("jobs").schedules()
-    behind = datetime(2001, 1, 1, tzinfo=timezone.utc).timestamp() - time.time()
+    behind = datetime(2001, 1, 1, tzinfo=UTC).timestamp() - time.time()
     with engines_ahead(int(behind)), velocity.open(tmp_path) as db:
         db.queue("jobs").schedule("a", 0, every=DAY)
         assert db.queue("jobs").schedules() == stored

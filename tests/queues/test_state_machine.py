@@ -1,8 +1,6 @@
 """The queue of the core: its results depend only on the calls and their times, and each call does a
 bounded amount of work."""
 
-from __future__ import annotations
-
 import random
 import time
 

@@ -1,7 +1,5 @@
 """Copies of a stop signal, in a program that continues after `Queue.work` has returned."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from signal import SIGINT, SIGTERM

@@ -1,7 +1,5 @@
 """Each job of a trace takes effect exactly once on a server that is cold, restarted and killed."""
 
-from __future__ import annotations
-
 import gzip
 import random
 

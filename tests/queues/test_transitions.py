@@ -1,7 +1,5 @@
 """The state machine in Python agrees with the core's, for each kind of job, event and rule."""
 
-from __future__ import annotations
-
 from itertools import product
 
 import pytest

@@ -1,7 +1,5 @@
 """Any number of asyncio tasks wait for jobs, locks and results on a few threads and connections."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random

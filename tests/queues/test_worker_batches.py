@@ -1,7 +1,5 @@
 """A worker combines the claims and completions of its jobs, whose outcomes stay independent."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import subprocess

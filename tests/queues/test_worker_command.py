@@ -1,7 +1,5 @@
 """Processes of `velocity worker`, with signals, kills and outages."""
 
-from __future__ import annotations
-
 import os
 from contextlib import ExitStack
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Workers and schedules in a full database, and the lifetime of their threads."""
 
-from __future__ import annotations
-
 import functools
 import gc
 import subprocess

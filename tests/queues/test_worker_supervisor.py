@@ -1,7 +1,5 @@
 """`velocity worker` with handlers that hang, hold the GIL or crash."""
 
-from __future__ import annotations
-
 import os
 import socket
 from contextlib import ExitStack, suppress

@@ -1,7 +1,5 @@
 """Regression tests for compaction. Each docstring gives the bug's cause and effect."""
 
-from __future__ import annotations
-
 import errno
 import random
 

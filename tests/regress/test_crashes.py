@@ -1,8 +1,6 @@
 """Data losses found by simulating crashes, each reproduced directly. Each docstring gives the bug's
 cause and effect."""
 
-from __future__ import annotations
-
 import errno
 import itertools
 

@@ -1,8 +1,6 @@
 """Hashes used as identities must differ for short inputs, on which XXH3 collides across nearby
 seeds."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

@@ -4,8 +4,6 @@ Open does not validate bodies (`verify` does). Readers that assumed a valid body
 or reported an uninitialized error.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from support.crash.hostile import HostileLog

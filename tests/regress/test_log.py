@@ -1,7 +1,5 @@
 """Regression tests for the log and recovery. Each docstring gives the bug's cause and effect."""
 
-from __future__ import annotations
-
 import errno
 import re
 from concurrent.futures import ThreadPoolExecutor, wait

@@ -5,8 +5,6 @@ A file observer writes during each such call. If the call held a lock that write
 would deadlock.
 """
 
-from __future__ import annotations
-
 import contextlib
 
 from support.crash.files import segments

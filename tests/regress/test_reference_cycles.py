@@ -1,8 +1,6 @@
 """Databases freed by the garbage collector, which clears the objects of a cycle in
 arbitrary order."""
 
-from __future__ import annotations
-
 import gc
 
 import pytest

@@ -1,7 +1,5 @@
 """Unpacks the stores of earlier releases."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """No store is lost, or left out of the tests."""
 
-from __future__ import annotations
-
 from support.releases.archives import RELEASES, STORES, names_in
 
 

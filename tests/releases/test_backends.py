@@ -1,7 +1,5 @@
 """The data that earlier releases stored in MongoDB or a third-party backend stays usable."""
 
-from __future__ import annotations
-
 import runpy
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The backup chains of earlier releases can be restored and continued."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

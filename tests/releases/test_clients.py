@@ -1,7 +1,5 @@
 """A server accepts the recorded requests of earlier clients, and responds as they expect."""
 
-from __future__ import annotations
-
 import signal
 from urllib.parse import urlsplit
 

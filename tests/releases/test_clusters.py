@@ -1,7 +1,5 @@
 """The stopped or killed clusters of earlier releases start at new addresses, with all data."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack, contextmanager
 
 import pytest

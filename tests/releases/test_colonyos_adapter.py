@@ -1,9 +1,7 @@
 """The ColonyOS adapter reads the databases of earlier releases, and continues their work."""
 
-from __future__ import annotations
-
 import json
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -14,7 +12,7 @@ from velocity.colonyos import CANCELLED, SUCCESS, Colony, ColonyOSAdapter, Execu
 
 pytestmark = pytest.mark.slow
 
-NOON = datetime(2030, 6, 1, 12, 0, tzinfo=timezone.utc)  # when the stored cron "c1" is due
+NOON = datetime(2030, 6, 1, 12, 0, tzinfo=UTC)  # when the stored cron "c1" is due
 OPS = "ops: é"  # the colony that has the workflows
 
 
@@ -66,7 +64,7 @@ def check_files_and_logs(adapter, expected):
 
 
 def check_timeouts(adapter, expected):
-    later = datetime.now(timezone.utc) + timedelta(days=3650)
+    later = datetime.now(UTC) + timedelta(days=3650)
     assert as_json(adapter.handle_timeouts(later)) == expected["timeouts"]
     states = "waiting", "running", "successful", "failed", "cancelled"
     counts = [getattr(adapter, f"count_{state}_processes")() for state in states]

@@ -1,7 +1,5 @@
 """`velocity colonyos serve` continues from the directory of an earlier release's killed server."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

@@ -1,7 +1,5 @@
 """The data directories of earlier releases open intact, and accept writes, in every mode."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.releases.archives import each_store

@@ -1,7 +1,5 @@
 """`velocity import` reads the exports of earlier releases."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from datetime import datetime

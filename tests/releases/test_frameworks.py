@@ -1,7 +1,5 @@
 """Each framework finishes, in order, the work that it stored with an earlier release."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,8 +1,6 @@
 """Every later version can read the checked-in directory of format version 1, in every
 durable mode."""
 
-from __future__ import annotations
-
 import random
 import shutil
 import tarfile

@@ -1,7 +1,5 @@
 """compact() erases the names of a full dictionary that an earlier release wrote."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

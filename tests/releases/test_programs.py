@@ -4,8 +4,6 @@ Never change the calls or assertions of a program to make it pass. Add programs 
 of each release.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

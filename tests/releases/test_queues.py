@@ -1,7 +1,5 @@
 """The jobs, rules and locks that earlier releases stored keep their meaning."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

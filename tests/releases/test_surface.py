@@ -1,7 +1,5 @@
 """Every released name, parameter, default, command and flag is still available."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

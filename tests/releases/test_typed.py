@@ -1,7 +1,5 @@
 """Instances that earlier releases stored are read back equal, and filters still find them."""
 
-from __future__ import annotations
-
 import dataclasses
 import enum
 from datetime import date, datetime, time, timedelta, timezone

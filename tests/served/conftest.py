@@ -1,7 +1,5 @@
 """A database that is served on a Unix socket, and the time limit of the web console."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

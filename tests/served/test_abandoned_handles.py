@@ -1,7 +1,5 @@
 """A client's handle that is collected instead of closed disconnects without a warning."""
 
-from __future__ import annotations
-
 import gc
 import warnings
 

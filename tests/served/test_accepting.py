@@ -1,7 +1,5 @@
 """How the server accepts connections, and what it does with those that it must not keep."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import resource

@@ -1,7 +1,5 @@
 """Roles hold on every path of the server."""
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import json

@@ -1,7 +1,5 @@
 """Grants change while a server runs, and denied calls are logged."""
 
-from __future__ import annotations
-
 import contextlib
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """velocity.aio.connect: the methods of a served database as coroutines."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

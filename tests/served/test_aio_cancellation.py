@@ -1,7 +1,5 @@
 """Cancelling a task loses neither its claim nor the cancellation, and does not undo a close."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import sys

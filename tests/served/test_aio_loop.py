@@ -1,7 +1,5 @@
 """An asyncio client sends its calls from the event loop, under the rules of the blocking client."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """No call of velocity.aio blocks the loop while the server is paused or the commit lock is held."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import threading

@@ -1,7 +1,5 @@
 """A sample of the conformance suite on served and shared databases; `make conformance` runs all."""
 
-from __future__ import annotations
-
 import pytest
 from conformance.documents.test_documents_verbs import *  # noqa: F403
 

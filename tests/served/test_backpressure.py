@@ -1,7 +1,5 @@
 """Connections whose requests or replies pile up."""
 
-from __future__ import annotations
-
 import sys
 import threading
 

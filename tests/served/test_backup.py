@@ -1,7 +1,5 @@
 """A backup of a served database is written to the client's files."""
 
-from __future__ import annotations
-
 import threading
 
 import pytest

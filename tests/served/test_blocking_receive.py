@@ -1,7 +1,5 @@
 """The fast path waits in `recv`, which must neither outlast a timeout nor affect other calls."""
 
-from __future__ import annotations
-
 import os
 import signal
 

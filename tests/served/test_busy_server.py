@@ -1,7 +1,5 @@
 """During a long commit, writes wait, and the server answers reads, handshakes and probes."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 

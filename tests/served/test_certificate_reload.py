@@ -1,7 +1,5 @@
 """Changed certificate files take effect without a restart."""
 
-from __future__ import annotations
-
 import shutil
 import socket
 import subprocess

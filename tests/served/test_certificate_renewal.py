@@ -1,7 +1,5 @@
 """Trust anchors, and the renewals that a server, a client or an HTTP endpoint rejects."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 import subprocess

@@ -1,7 +1,5 @@
 """The options that a client sends in HELLO: its timeout and its token."""
 
-from __future__ import annotations
-
 import math
 import socket
 

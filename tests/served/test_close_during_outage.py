@@ -1,7 +1,5 @@
 """Closing a handle ends the calls that are reconnecting in other threads."""
 
-from __future__ import annotations
-
 import socket
 from concurrent.futures import ThreadPoolExecutor
 

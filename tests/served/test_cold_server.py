@@ -1,7 +1,5 @@
 """A restarted server, which has nothing cached. Over TCP, its server thread tries each call first."""
 
-from __future__ import annotations
-
 import shutil
 
 import pytest

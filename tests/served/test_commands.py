@@ -1,7 +1,5 @@
 """Commands, including backup, on a served database with --connect."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """velocity.delegate_ownership: another process owns shared directories instead of the worker."""
 
-from __future__ import annotations
-
 import ctypes
 import gc
 import os

@@ -1,7 +1,5 @@
 """Updates with operators on the server's fast path."""
 
-from __future__ import annotations
-
 import os
 import random
 import signal

@@ -1,7 +1,5 @@
 """A served database, from the first connection to the last."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import pytest

@@ -1,7 +1,5 @@
 """Writes are applied once and jobs are handed out once, whatever happens to the owner."""
 
-from __future__ import annotations
-
 from importlib.util import find_spec
 from signal import SIGHUP, SIGKILL, SIGSTOP, SIGTERM, SIGUSR1
 

@@ -1,7 +1,5 @@
 """The optional features that a server lists in its WELCOME."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

@@ -1,7 +1,5 @@
 """Handles keep working in a fork, whether or not Python's fork hooks run."""
 
-from __future__ import annotations
-
 import asyncio
 import ctypes
 import os

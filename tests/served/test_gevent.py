@@ -1,7 +1,5 @@
 """Under gevent's monkey patching, no call blocks the other greenlets indefinitely."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from importlib.util import find_spec

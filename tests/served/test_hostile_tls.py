@@ -1,7 +1,5 @@
 """TLS clients that fragment, corrupt, stall or vanish, on the core's filter and on the relay."""
 
-from __future__ import annotations
-
 import contextlib
 import gc
 import os

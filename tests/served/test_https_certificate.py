@@ -1,7 +1,5 @@
 """The certificate of the web console and the ColonyOS API: its files, and its session tickets."""
 
-from __future__ import annotations
-
 import ssl
 from contextlib import suppress
 

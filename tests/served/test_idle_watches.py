@@ -1,7 +1,5 @@
 """Watches that wait for changes occupy none of the server's threads for calls."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 
 import pytest

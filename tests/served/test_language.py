@@ -1,7 +1,5 @@
 """Updates, projections and pipelines mean the same to a client as in the process that serves."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

@@ -1,7 +1,5 @@
 """Where a handle of another process could behave differently from an embedded one."""
 
-from __future__ import annotations
-
 import errno
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Mailboxes: memory shared between a server and a client, which may exit, fork or corrupt it."""
 
-from __future__ import annotations
-
 import gc
 import itertools
 import os

@@ -1,7 +1,5 @@
 """The default of each handle for native types, and clients that do not announce them."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

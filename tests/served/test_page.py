@@ -1,7 +1,5 @@
 """The server of `velocity serve --http`: its endpoints and access control."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import os

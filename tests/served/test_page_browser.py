@@ -1,10 +1,8 @@
 """The web console in Chromium. The tests share one browser, and use the keyboard as a user would."""
 
-from __future__ import annotations
-
 import json
 import math
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal
 from urllib.parse import quote, urlencode
 
@@ -39,7 +37,7 @@ VALUES = {
     "fillers": ("a\u3164\ufe0f\u200d\U000e0041", r'"a\u3164\ufe0f\u200d\udb40\udc41"', "string"),
     "emoji": (EMOJI, f'"{EMOJI}"', "string"),
     "raw": (b"\0\xff", "base64:AP8=", "bytes"),
-    "time": (datetime(2020, 1, 2, 3, 4, 5, 6, timezone.utc), "2020-01-02T03:04:05.000006+00:00", "datetime"),
+    "time": (datetime(2020, 1, 2, 3, 4, 5, 6, UTC), "2020-01-02T03:04:05.000006+00:00", "datetime"),
     "__proto__": ({"constructor": [BIG, None]}, f"{{constructor: [{BIG}, null]}}", "object"),
     "lookalike": ({"$time": "no"}, '{$time: "no"}', "object"),
     "nothing": (None, "null", "null"),

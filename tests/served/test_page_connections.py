@@ -1,7 +1,5 @@
 """Idle, slow and busy clients of the HTTP server do not lock out health checks."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import os

@@ -1,7 +1,5 @@
 """The history behind the console's charts."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

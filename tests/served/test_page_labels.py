@@ -1,7 +1,5 @@
 """The text of the HTTP endpoints: suggestions and aliases."""
 
-from __future__ import annotations
-
 import json
 from http.client import HTTPConnection
 from urllib.parse import urlsplit

@@ -1,7 +1,5 @@
 """The pages of the console have a stable order, and use the indexes that their query would."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,9 +1,7 @@
 """An operator runs a queue from the web console, in Chromium."""
 
-from __future__ import annotations
-
 import json
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal
 from urllib.parse import urlencode
 
@@ -95,7 +93,7 @@ def test_an_error_is_visible_next_to_long_names(browser, queue, url, width):
         (Decimal("19.90"), "19.90"),
         (date(2026, 1, 2), "2026-01-02"),
         (datetime(2026, 1, 2, 3, 4, 5), "2026-01-02T03:04:05"),
-        (datetime(2026, 1, 2, 3, 4, 5, tzinfo=timezone.utc), "2026-01-02T03:04:05+00:00"),
+        (datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC), "2026-01-02T03:04:05+00:00"),
         (b"\0\xff", "base64:AP8="),
         (2**63 - 1, "9223372036854775807"),
         (float("-inf"), "-Infinity"),

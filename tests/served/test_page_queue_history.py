@@ -1,7 +1,5 @@
 """The throughput of a queue, and the history behind its charts."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from contextlib import closing

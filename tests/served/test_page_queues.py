@@ -1,7 +1,5 @@
 """The job queues in the web console."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A $sort that is followed by $skip and $limit keeps only the documents up to the end of the page."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

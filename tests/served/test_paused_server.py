@@ -1,7 +1,5 @@
 """A write that failed while its server was paused is not applied when the server resumes."""
 
-from __future__ import annotations
-
 import signal
 
 import pytest

@@ -1,7 +1,5 @@
 """Both drivers of a pipeline draw the same conclusions from what a server sends."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 

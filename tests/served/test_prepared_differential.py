@@ -1,10 +1,8 @@
 """Random queries and claims in the server's core, compared with a collection without indexes."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
 
@@ -13,7 +11,7 @@ from support.prepared_queries import serving
 
 pytestmark = pytest.mark.unsampled
 
-TIME = datetime(2030, 1, 1, tzinfo=timezone.utc)
+TIME = datetime(2030, 1, 1, tzinfo=UTC)
 VALUES = [
     *(-300, -1, 0, 1, 2, 3, 2**40, -(2**63), 1.0, 2.5, -0.0, float("inf"), 1e300),
     *("", "a", "a\0", "ab", "é", "z" * 70, b"", b"\1", True, False, None),

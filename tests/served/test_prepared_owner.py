@@ -1,7 +1,5 @@
 """Prepared queries while their owner process holds the GIL, or is killed."""
 
-from __future__ import annotations
-
 from collections import Counter
 from contextlib import ExitStack
 

@@ -1,7 +1,5 @@
 """Finds, counts and claims that the server's core executes, and those that it leaves to Python."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from concurrent.futures import ThreadPoolExecutor

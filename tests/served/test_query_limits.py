@@ -1,7 +1,5 @@
 """A server's limits on queries: the default timeout, the memory budget, and stopping them."""
 
-from __future__ import annotations
-
 import contextlib
 import tempfile
 from concurrent.futures import ThreadPoolExecutor

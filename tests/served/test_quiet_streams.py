@@ -1,7 +1,5 @@
 """The stream of a quiet collection resumes after the history of its last event is gone."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

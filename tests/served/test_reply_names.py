@@ -1,7 +1,5 @@
 """A reply has the field names of its documents, however many the collection has had."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

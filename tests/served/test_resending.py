@@ -1,7 +1,5 @@
 """A request is resent only with proof that it had no effect, and a reply reaches only its caller."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

@@ -1,7 +1,5 @@
 """The client's retry policy, as a table."""
 
-from __future__ import annotations
-
 from itertools import product
 
 import pytest

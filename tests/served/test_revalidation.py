@@ -1,7 +1,5 @@
 """Clients commit transactions with queries beside other writers, whichever server they reach."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import signal

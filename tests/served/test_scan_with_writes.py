@@ -1,7 +1,5 @@
 """A served scan that writes each document fetches a number of documents linear in its length."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

@@ -1,7 +1,5 @@
 """A server's cursors are bounded, expire, end with their connection, and obey roles."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

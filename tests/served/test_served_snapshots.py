@@ -1,7 +1,5 @@
 """A server's snapshots are bounded, end with their connection, and obey roles."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

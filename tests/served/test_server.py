@@ -1,7 +1,5 @@
 """The server: its replies, and how it handles misbehaving clients."""
 
-from __future__ import annotations
-
 import errno
 import logging
 import os

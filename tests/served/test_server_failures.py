@@ -3,8 +3,6 @@
 Outcomes are accurate, and the server keeps serving.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import random

@@ -1,7 +1,5 @@
 """What a client learns from its server, including fields that a later release adds."""
 
-from __future__ import annotations
-
 import velocity
 from support.cluster.clusters import Cluster
 from velocity.py.rpc.session import HANDLERS

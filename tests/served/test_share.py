@@ -1,7 +1,5 @@
 """share=True: every process reads and writes, whichever of them exits."""
 
-from __future__ import annotations
-
 import gc
 import os
 import signal

@@ -1,7 +1,5 @@
 """Two users share a directory through its group, whatever their umask and primary group."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import subprocess

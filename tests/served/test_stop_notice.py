@@ -1,7 +1,5 @@
 """Clients compare the stop notice with their own copy, so its text must never change."""
 
-from __future__ import annotations
-
 from velocity.py.wire.handshake import STOP_NOTICE
 from velocity.py.wire.values import decoded
 

@@ -1,7 +1,5 @@
 """Mutual TLS: both sides present a certificate and reject untrusted ones."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 from pathlib import Path

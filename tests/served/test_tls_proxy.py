@@ -1,7 +1,5 @@
 """A client with TLS behind a proxy that terminates it. The server takes it for a plain client."""
 
-from __future__ import annotations
-
 import socket
 import socketserver
 import ssl

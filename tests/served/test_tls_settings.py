@@ -1,7 +1,5 @@
 """TLS settings that the core cannot apply: revocation lists, and contexts that a program makes."""
 
-from __future__ import annotations
-
 import ssl
 
 import pytest

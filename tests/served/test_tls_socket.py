@@ -1,7 +1,5 @@
 """Channels with TLS support everything that plain ones do."""
 
-from __future__ import annotations
-
 import os
 import socket
 import ssl

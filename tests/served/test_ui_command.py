@@ -1,7 +1,5 @@
 """`velocity ui` attaches to whatever runs a database, and follows it through restarts."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

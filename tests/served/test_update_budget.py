@@ -1,7 +1,5 @@
 """A write by filter counts the exact bytes of its documents against `query_memory`."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

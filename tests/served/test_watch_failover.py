@@ -1,7 +1,5 @@
 """A lagging watch keeps its history when the owner of a shared directory changes."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """TLS, limited roles and the handshake of a shared directory while the owner holds the GIL."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 
 import pytest

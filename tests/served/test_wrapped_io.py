@@ -1,7 +1,5 @@
 """Fixtures and tracing agents wrap I/O functions, which must not change how errors are handled."""
 
-from __future__ import annotations
-
 import builtins
 import errno
 import os

@@ -1,7 +1,5 @@
 """Which nodes stop when replicas or logs differ, and how they are rebuilt."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.cluster.scenarios import Stage

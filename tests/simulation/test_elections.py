@@ -1,7 +1,5 @@
 """Which nodes may campaign in an election."""
 
-from __future__ import annotations
-
 import itertools
 import random
 

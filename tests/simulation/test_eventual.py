@@ -1,7 +1,5 @@
 """Eventual collections converge in the simulation, and injected bugs are detected."""
 
-from __future__ import annotations
-
 import pytest
 
 from velocity._core.engine import set_fixed_time

@@ -1,7 +1,5 @@
 """Which followers get a leader's entries and its commit index at once."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.cluster.scenarios import Stage

@@ -1,7 +1,5 @@
 """The fragments of large messages, on a link that loses, repeats and reorders them."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """A node's own estimate of its replication lag."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.cluster.scenarios import Stage

@@ -1,7 +1,5 @@
 """Large messages on links with a delay and a limited bandwidth, in simulated time."""
 
-from __future__ import annotations
-
 import heapq
 import itertools
 from collections import defaultdict

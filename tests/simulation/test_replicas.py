@@ -1,7 +1,5 @@
 """Simulated replicas stay equal under calls of the whole method table, and bugs are detected."""
 
-from __future__ import annotations
-
 import json
 import math
 import os

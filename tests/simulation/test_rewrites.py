@@ -1,7 +1,5 @@
 """Rewrites converge and revert nothing, however they interleave with collection and snapshots."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Consensus keeps its invariants under fault injection, and the checks detect violations."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.cluster.injected_faults import world_with

@@ -1,7 +1,5 @@
 """Raft continues while a state machine is slow, and its backlog is bounded."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

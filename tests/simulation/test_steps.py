@@ -1,7 +1,5 @@
 """The checks and rules that run for every entry."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.cluster.scenarios import Stage

@@ -1,7 +1,5 @@
 """A short run of the cluster's soak test, and the violations that its audit must report."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.cluster.scheduler.audit import violations

@@ -1,7 +1,5 @@
 """The soak test of the frameworks reports lost tasks and leaks."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections import Counter

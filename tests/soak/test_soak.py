@@ -1,7 +1,5 @@
 """A short soak test with a fixed number of rounds, and tests that its checks detect faults."""
 
-from __future__ import annotations
-
 import math
 import threading
 

@@ -1,7 +1,5 @@
 """A short run of the soak test of `velocity worker`."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.seeds import SEED

@@ -2,8 +2,6 @@
 the writes to another collection.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from support.stalls.cases import CASES, LARGE

@@ -1,7 +1,5 @@
 """Large calls cause no stall in a program that embeds the node, nor on an eventual collection."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.stalls.cases import LARGE

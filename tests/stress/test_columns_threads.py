@@ -4,8 +4,6 @@ Invariants: a row is an atomic read of one document, so fields that are always w
 values are equal in it. A document that exists throughout has one row. No document has two.
 """
 
-from __future__ import annotations
-
 import random
 import threading
 

@@ -3,8 +3,6 @@
 Invariants: counters add up; each state transition has one winner; transfers preserve the total.
 """
 
-from __future__ import annotations
-
 import random
 
 import pytest

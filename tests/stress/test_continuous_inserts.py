@@ -1,7 +1,5 @@
 """Calls that read a whole collection finish while writers keep adding to it."""
 
-from __future__ import annotations
-
 import threading
 from functools import partial
 

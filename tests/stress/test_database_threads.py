@@ -5,8 +5,6 @@ version); a thread reads its own writes; a batch is atomic; using a closed datab
 crashes.
 """
 
-from __future__ import annotations
-
 import random
 import threading
 

@@ -1,7 +1,5 @@
 """A compare_and_swap whose comparison fails takes no lock, and has the result of a locked one."""
 
-from __future__ import annotations
-
 import errno
 import random
 import threading

@@ -4,8 +4,6 @@ Invariants: only one writer of a unique value succeeds; an index built during wr
 documents afterwards; readers of an index see every unchanged entry once, in order.
 """
 
-from __future__ import annotations
-
 import random
 import threading
 

@@ -1,7 +1,5 @@
 """Which writes commit without the lock, and that both paths produce the same records."""
 
-from __future__ import annotations
-
 import random
 import time
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """A lock-free write that is held after any step delays nobody, and takes effect exactly once."""
 
-from __future__ import annotations
-
 import random
 import threading
 import time
@@ -153,7 +151,7 @@ def test_a_drop_or_a_close_waits_for_the_writer(store, db, counter, pauses, step
     def has_begun():
         try:
             counter.read()
-        except (velocity.DatabaseClosedError, velocity.NotFoundError):
+        except velocity.DatabaseClosedError, velocity.NotFoundError:
             return True
 
     with ThreadPoolExecutor(1) as thread:

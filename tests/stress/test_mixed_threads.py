@@ -2,8 +2,6 @@
 TLS, and in a second process that shares it. Every wheel runs this, so it requires no extra.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import random

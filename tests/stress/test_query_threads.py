@@ -1,7 +1,5 @@
 """Queries and claims with concurrent threads."""
 
-from __future__ import annotations
-
 import random
 import threading
 

@@ -1,7 +1,5 @@
 """No read sees the index entries of a batch that is not committed."""
 
-from __future__ import annotations
-
 import threading
 from contextlib import ExitStack
 

@@ -1,7 +1,5 @@
 """Random calls against a model, while a memory-first database loads and outgrows its container."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass
 

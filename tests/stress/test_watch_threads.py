@@ -4,8 +4,6 @@ Invariants: every watch sees each change once and in the same order, and replayi
 the final contents. Compaction and watches that start late do not affect this.
 """
 
-from __future__ import annotations
-
 import random
 import threading
 

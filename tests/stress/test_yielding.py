@@ -1,7 +1,5 @@
 """A large batch does not stop small writes to other collections."""
 
-from __future__ import annotations
-
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack

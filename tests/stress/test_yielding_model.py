@@ -1,7 +1,5 @@
 """Large batches and the small ones that interleave with them have the result of one serial order."""
 
-from __future__ import annotations
-
 import random
 from contextlib import ExitStack, suppress
 from copy import deepcopy

@@ -1,7 +1,5 @@
 """Grants for tests. The token of each is its name."""
 
-from __future__ import annotations
-
 import hashlib
 
 from velocity import Grant, TLSConfig

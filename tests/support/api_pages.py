@@ -4,8 +4,6 @@ To add a name, write the line "- [`velocity.NAME`]()" on a page first. For a cla
 "- The [`NAME`]()".
 """
 
-from __future__ import annotations
-
 import inspect
 import os
 import pkgutil

@@ -1,7 +1,5 @@
 """Runs a scheduler until a signal ends it. The arguments are DIRECTORY URL KIND LEASE RERUN."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 import sys

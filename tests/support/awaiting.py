@@ -1,7 +1,5 @@
 """The synchronous API on top of velocity.aio, so that synchronous tests exercise asyncio handles."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import threading

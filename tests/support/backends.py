@@ -4,8 +4,6 @@ A test lists its requirements with `@pytest.mark.needs(...)`. They are capabilit
 reports in `db.capabilities`, or traits of the way the tests set it up.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import sysconfig

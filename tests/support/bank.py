@@ -1,7 +1,5 @@
 """Accounts whose total no batch changes, and a way to add them up with each reading method."""
 
-from __future__ import annotations
-
 import json
 import random
 import tempfile

@@ -1,7 +1,5 @@
 """Every kind of call on a collection `users` with a document `a`, and on its database."""
 
-from __future__ import annotations
-
 import velocity
 
 DOCUMENT_CALLS = {

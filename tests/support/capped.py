@@ -1,7 +1,5 @@
 """Runs a `velocity` command under a memory limit, and measures its peak. Requires Linux."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

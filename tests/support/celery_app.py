@@ -3,8 +3,6 @@
 `python -m support.celery_app DIRECTORY URL LEASE ARGUMENT...` runs the command `celery` for it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import logging
@@ -12,7 +10,7 @@ import os
 import signal
 import sys
 import time
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 
 import kombu.pools
@@ -88,7 +86,7 @@ def application(directory, url, lease):
 
 def main(directory, url, lease, *arguments):
     app = create(directory, url, lease)
-    sender, long_ago = [BeatLazyFunc(os.getpid)], datetime(2000, 1, 1, tzinfo=timezone.utc)
+    sender, long_ago = [BeatLazyFunc(os.getpid)], datetime(2000, 1, 1, tzinfo=UTC)
     app.conf.beat_schedule = {
         name: {"task": "note", "args": sender, "options": {"queue": name, "retry": False}, **timing}
         for name, timing in [

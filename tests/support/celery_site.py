@@ -1,7 +1,5 @@
 """Runs the processes of the application in `celery_app`."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 

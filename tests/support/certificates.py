@@ -1,9 +1,7 @@
 """Certificates for tests that need particular names or expiry times."""
 
-from __future__ import annotations
-
 import ipaddress
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
@@ -30,7 +28,7 @@ class Authority:
         """Write NAME.pem and NAME.key, as another issuer would. Return their TLSConfig."""
         issuer = x509.load_pem_x509_certificate((self.directory / "ca.pem").read_bytes())
         signer = serialization.load_pem_private_key((self.directory / "ca.key").read_bytes(), None)
-        key, now = ec.generate_private_key(ec.SECP256R1()), datetime.now(timezone.utc)
+        key, now = ec.generate_private_key(ec.SECP256R1()), datetime.now(UTC)
         attribute = NameOID.COMMON_NAME if common_name else NameOID.ORGANIZATION_NAME
         names = [x509.IPAddress(ipaddress.ip_address(HOST)), *map(x509.DNSName, dns_names)]
         certificate = (

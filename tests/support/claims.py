@@ -1,7 +1,5 @@
 """Finds the examples of the manual, the docstrings and examples/, and their concurrency claims."""
 
-from __future__ import annotations
-
 import ast
 import doctest
 import re

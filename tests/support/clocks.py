@@ -1,7 +1,5 @@
 """Clocks that a test advances, so that no timer fires because the machine is slow."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

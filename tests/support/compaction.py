@@ -1,7 +1,5 @@
 """Slows compaction down, and finds what it has left of a document."""
 
-from __future__ import annotations
-
 import time
 from contextlib import contextmanager, suppress
 

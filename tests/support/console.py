@@ -1,7 +1,5 @@
 """The web console's server in this process, and requests to it."""
 
-from __future__ import annotations
-
 import json
 from contextlib import closing, contextmanager, suppress
 from functools import partial

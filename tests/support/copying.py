@@ -1,7 +1,5 @@
 """Data, workloads and scenarios for the tests of `velocity.copy` on any pair of databases."""
 
-from __future__ import annotations
-
 import random
 import signal
 import subprocess

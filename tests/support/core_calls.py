@@ -1,7 +1,5 @@
 """One call of each kind that a server's core executes. Each returns whether its result is right."""
 
-from __future__ import annotations
-
 from support.queues import HOUR
 
 USERS = 300

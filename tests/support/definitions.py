@@ -1,7 +1,5 @@
 """Finds definitions and docstrings as an editor does: in the source or its .pyi stub."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 from functools import cache

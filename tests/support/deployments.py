@@ -3,8 +3,6 @@
 Each takes the settings of velocity.open, and keeps its servers running while it is entered.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import re

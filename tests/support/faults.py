@@ -1,7 +1,5 @@
 """Make a system call of the engine fail or stall temporarily."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager

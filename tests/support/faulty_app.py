@@ -3,8 +3,6 @@
 A body is a name and the steps to take, as in "a after:b crash". Each run is recorded in a file.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ctypes
 import functools

@@ -1,7 +1,5 @@
 """Documents whose maps have ids as keys, and a program that writes them until it is killed."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import random

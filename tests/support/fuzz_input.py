@@ -1,7 +1,5 @@
 """Parses the inputs of the document fuzz targets in the same way as tests/fuzz/documents.h."""
 
-from __future__ import annotations
-
 import struct
 
 from velocity._core.codec import Codec

@@ -1,7 +1,5 @@
 """A server that records the options of a client's handshake."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 from concurrent.futures import ThreadPoolExecutor

@@ -4,8 +4,6 @@ For a served database, a server thread does the read. With `anywhere`, whichever
 is paused; use it when no other thread reads.
 """
 
-from __future__ import annotations
-
 import sys
 import threading
 import traceback

@@ -1,7 +1,5 @@
 """A Huey application. As a program: its consumer, with the arguments DIRECTORY URL LEASE KIND."""
 
-from __future__ import annotations
-
 import sys
 
 if __name__ == "__main__" and sys.argv[-1] == "greenlet":

@@ -1,7 +1,5 @@
 """Lets time pass for the policy for disk space, by shifting the engines' clock."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 
 from velocity._core import engine

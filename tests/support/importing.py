@@ -1,7 +1,5 @@
 """Runs `velocity import` in this process, and returns what it stored and reported."""
 
-from __future__ import annotations
-
 import io
 import shlex
 import tempfile

@@ -1,7 +1,5 @@
 """A new virtual environment with the wheel and one extra, which runs blocks of the manual."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Runs another client's calls at exact points within a call on MongoDB."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import os

@@ -1,7 +1,5 @@
 """Delivers a KeyboardInterrupt at an exact step of a call."""
 
-from __future__ import annotations
-
 import _thread
 import gc
 import signal

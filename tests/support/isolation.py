@@ -3,8 +3,6 @@
 A check takes the handle that reads, and one of the same database that writes.
 """
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

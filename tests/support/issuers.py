@@ -1,10 +1,8 @@
 """An organization's own CAs: intermediates, usages, validity periods and revocation lists."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Sequence
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from cryptography import x509
@@ -32,7 +30,7 @@ CA_USAGE = x509.KeyUsage(
 
 
 def after(seconds: float) -> datetime:
-    return datetime.now(timezone.utc) + timedelta(seconds=seconds)
+    return datetime.now(UTC) + timedelta(seconds=seconds)
 
 
 class Issued:

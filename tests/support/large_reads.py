@@ -4,8 +4,6 @@
 the bytes by which the peak resident size has grown since they all ran on a few documents.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import tempfile

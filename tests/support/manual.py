@@ -1,7 +1,5 @@
 """The pages of the manual, and a runner for their examples. CONTRIBUTING.md has the conventions."""
 
-from __future__ import annotations
-
 import contextlib
 import doctest
 import io

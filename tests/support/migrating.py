@@ -1,7 +1,5 @@
 """A legacy collection to migrate, and the two states that it may have afterwards."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 
 TYPES = {"net": "decimal"}

@@ -4,8 +4,6 @@
 ADDRESS_VARIABLE. With `--logins` first, it starts a replica set that requires a login instead.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

@@ -1,7 +1,5 @@
 """Runs MongoDB's dump tools, and finds the documents that a restore would lose."""
 
-from __future__ import annotations
-
 import contextlib
 import subprocess
 

@@ -1,7 +1,5 @@
 """Reports where a sharded cluster keeps the collections of a database."""
 
-from __future__ import annotations
-
 
 def stored_name(db, name) -> str:
     return db._backend.definitions.named(name).stored_name

@@ -1,7 +1,5 @@
 """A TCP relay between a client and one MongoDB server, which loses, delays or holds a command."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import socketserver

@@ -1,7 +1,5 @@
 """Observes what queries transfer from MongoDB."""
 
-from __future__ import annotations
-
 import contextlib
 from types import SimpleNamespace
 from unittest import mock

@@ -1,7 +1,5 @@
 """A document with each native type, and an exact comparison with it."""
 
-from __future__ import annotations
-
 from datetime import date, datetime
 from decimal import Decimal
 

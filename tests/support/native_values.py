@@ -3,7 +3,7 @@
 import decimal
 import math
 from contextlib import contextmanager
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 from fractions import Fraction
 
 ROUNDED, UNROUNDED = decimal.Context(34), decimal.Context(2000)
@@ -33,7 +33,7 @@ def times(rng):
     found = []
     for _ in range(2):
         midnight = datetime(1900, 1, 1) + timedelta(days=rng.randrange(60_000))
-        found += [midnight.date(), midnight, midnight.replace(tzinfo=timezone.utc)]
+        found += [midnight.date(), midnight, midnight.replace(tzinfo=UTC)]
         found += [midnight + timedelta(microseconds=n) for n in (-1, 1, rng.randrange(10**11))]
     return found
 

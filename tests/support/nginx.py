@@ -1,7 +1,5 @@
 """A real nginx that keeps all its files in one directory."""
 
-from __future__ import annotations
-
 import grp
 import os
 import shutil

@@ -4,8 +4,6 @@ The format is that of `apt-cache dumpavail`: deb822(5) stanzas, with relations a
 7.1.
 """
 
-from __future__ import annotations
-
 import random
 import re
 import shutil

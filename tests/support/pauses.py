@@ -3,8 +3,6 @@
 The engine's pause points, "commit" and "compaction", are described in log/faults.h.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import threading

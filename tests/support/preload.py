@@ -1,7 +1,5 @@
 """Compiles libraries that replace functions of the C library in a child process."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A served database whose core counts the queries that it executes, and the programs of its tests."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 import subprocess

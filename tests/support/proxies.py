@@ -3,8 +3,6 @@
 They forward any public method by its name. A new method therefore needs no change here.
 """
 
-from __future__ import annotations
-
 import weakref
 from collections.abc import Iterator, MappingView
 from functools import cache, partial

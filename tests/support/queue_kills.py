@@ -8,8 +8,6 @@ With rules, there are also keys. Each has AHEAD steps in the queue, which must r
 jobs are sometimes large or fail, and replace a note. The workers also pause and resume a topic.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import random

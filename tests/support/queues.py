@@ -1,7 +1,5 @@
 """Helpers for the tests of job queues."""
 
-from __future__ import annotations
-
 import select
 
 from support.clocks import await_renewal

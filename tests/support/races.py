@@ -1,7 +1,5 @@
 """Runs the statements of an example in concurrent workers."""
 
-from __future__ import annotations
-
 import ast
 import contextlib
 import gc

@@ -1,14 +1,12 @@
 """Seeded random documents, filters, sorts and groups, over all value types and odd field names."""
 
-from __future__ import annotations
-
 import math
 import random
 import re
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta, timezone
 from decimal import Decimal
 
-_TIME = datetime(2024, 2, 29, 12, 0, 0, 1, timezone.utc)
+_TIME = datetime(2024, 2, 29, 12, 0, 0, 1, UTC)
 NUMBERS = [0, 1, 2, -3, 7, 2**31, 2**53 + 1, 1.0, 2.5, -0.0, 0.1, 0.2, 0.3, -7.75, 2.0**53]
 EXTREMES = [2**63 - 1, -(2**63), 2.0**63, 1e-300, 1e300, math.inf, -math.inf, math.nan]
 STRINGS = [
@@ -28,7 +26,7 @@ STRINGS = [
     "$a",
 ]
 STRINGS += ["a.b", "a|b", "K", "\u212a", "7", "É", "\u0130", "\u0131", "a b"]
-TIMES = [_TIME, _TIME + timedelta(microseconds=1), datetime.min.replace(tzinfo=timezone.utc)]
+TIMES = [_TIME, _TIME + timedelta(microseconds=1), datetime.min.replace(tzinfo=UTC)]
 TIMES += [(_TIME + timedelta(days=1)).astimezone(timezone(timedelta(hours=2)))]
 SCALARS = [*NUMBERS, *EXTREMES, *STRINGS, *TIMES, None, None, None, True, False, b"", b"b", b"aa"]
 DECIMALS = [*map(Decimal, ["1.00", "2.5", "0.1", "-7.750", "0E-9", "1E+127", "9" * 34])]
@@ -102,7 +100,7 @@ class RandomQueries:
         text = self.choice(["", "^"]) + "".join(self.some(lambda: self.choice(PATTERN_PARTS), 0, 3))
         try:
             return re.compile(text, self.choice([0, 0, 0, 0, re.I, re.M, re.S, re.X]))
-        except (re.error, DeprecationWarning):  # Python 3.10 only warns of a misplaced flag
+        except re.error, DeprecationWarning:  # Python 3.10 only warns of a misplaced flag
             return self.pattern()
 
     def item(self):

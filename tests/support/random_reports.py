@@ -1,12 +1,10 @@
 """Generates orders, and random reports on them. Some fields and operands are awkward on purpose."""
 
-from __future__ import annotations
-
 import random
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta, timezone
 from decimal import Decimal
 
-START = datetime(2018, 1, 1, tzinfo=timezone.utc)
+START = datetime(2018, 1, 1, tzinfo=UTC)
 WORDS = ["pen", "Ink", " pad ", "é-ü", "$price", "", "a-b-c"]
 ODD = [
     None, True, -0.0, 2.5, 2**63 - 1, -(2**63), 2**53 + 1, 1e300, float("inf"), "x", b"b", b"aa",

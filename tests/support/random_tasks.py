@@ -1,7 +1,5 @@
 """Seeded calls whose results must be the same with and without asyncio."""
 
-from __future__ import annotations
-
 import random
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Random interleaved transactions, run on two databases that must behave identically."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from dataclasses import dataclass

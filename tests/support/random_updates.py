@@ -1,11 +1,9 @@
 """Seeded documents and updates with operators, whose paths often meet and sometimes do not."""
 
-from __future__ import annotations
-
 import random
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 
-NOON = datetime(2026, 1, 31, 12, tzinfo=timezone.utc)
+NOON = datetime(2026, 1, 31, 12, tzinfo=UTC)
 NAMES = ["a", "b", "c", "d", "é", "0", "1", "01", "n" * 300]
 NUMBERS = [
     0, 1, -1, 2, 111, -17, 127, 2**15, 2**31, 2**53 + 1, 2**62, 2**63 - 1, -(2**63),

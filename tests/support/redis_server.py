@@ -1,7 +1,5 @@
 """A private Redis server. tools/with-redis.sh provides the program."""
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 import subprocess

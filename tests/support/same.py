@@ -1,7 +1,5 @@
 """Strict equality: int, float and bool differ, -0.0 differs from 0.0, and NaN equals itself."""
 
-from __future__ import annotations
-
 import math
 import struct
 from datetime import datetime

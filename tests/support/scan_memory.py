@@ -4,8 +4,6 @@ It reads the collection "small" in all ways, and then "large". The output is JSO
 bytes by which the peak resident size has grown since the last read of "small".
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Processes of Huey and APScheduler that tests kill, and the file in which they record events."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

@@ -1,7 +1,5 @@
 """A collection with full-text fields, and a helper to search it."""
 
-from __future__ import annotations
-
 TITLE_BODY = {
     "title": {"type": "STRING", "fulltext": True},
     "body": {"type": "STRING", "fulltext": True},

@@ -3,8 +3,6 @@
 PYTEST_DONT_REWRITE, because conftest.py imports this module before pytest loads it.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from argparse import Namespace

@@ -1,7 +1,5 @@
 """Low-level clients of a served database, which send exactly the bytes that a test specifies."""
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

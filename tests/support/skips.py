@@ -3,16 +3,11 @@
 A missing package or program is never expected: the stage that selects a test installs its needs.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Generator
-from typing import TypeVar
 
 import pytest
-
-Report = TypeVar("Report", pytest.CollectReport, pytest.TestReport)
 
 EXPECTED = (
     # The case does not apply to this backend, and runs on another.
@@ -42,7 +37,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
 
 
-def checked(report: Report, config: pytest.Config) -> Report:
+def checked[Report: (pytest.CollectReport, pytest.TestReport)](
+    report: Report, config: pytest.Config
+) -> Report:
     if (
         os.environ.get("VELOCITY_TEST_STRICT")
         and report.skipped
@@ -56,10 +53,14 @@ def checked(report: Report, config: pytest.Config) -> Report:
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
-def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Report, Report]:
+def pytest_runtest_makereport[Report: (pytest.CollectReport, pytest.TestReport)](
+    item: pytest.Item,
+) -> Generator[None, Report, Report]:
     return checked((yield), item.config)
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
-def pytest_make_collect_report(collector: pytest.Collector) -> Generator[None, Report, Report]:
+def pytest_make_collect_report[Report: (pytest.CollectReport, pytest.TestReport)](
+    collector: pytest.Collector,
+) -> Generator[None, Report, Report]:
     return checked((yield), collector.config)

@@ -1,7 +1,5 @@
 """Inspects the sockets of this process, including those of the core."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import socket

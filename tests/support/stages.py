@@ -4,8 +4,6 @@ As a program, it collects every test once. Its input maps names to lists of comm
 each name, it writes the omitted tests to the file that its argument names.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

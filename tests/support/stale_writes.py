@@ -1,7 +1,5 @@
 """Every writing method of the method table, for a collection that is renamed under its caller."""
 
-from __future__ import annotations
-
 import itertools
 from contextlib import suppress
 from functools import partial

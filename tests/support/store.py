@@ -1,7 +1,5 @@
 """Manages one database under test, and runs the common checks at the end."""
 
-from __future__ import annotations
-
 import shutil
 import weakref
 from contextlib import ExitStack

@@ -1,15 +1,13 @@
 """Hypothesis strategies for everything that may be stored."""
 
-from __future__ import annotations
-
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 
 from hypothesis import strategies as st
 
 text = st.text(st.characters(exclude_categories=("Cs",)), max_size=20)
 ids = st.text(st.characters(exclude_categories=("Cs",)), min_size=1, max_size=200)
 zones = st.sampled_from(
-    [timezone.utc, timezone(timedelta(hours=5, minutes=45)), timezone(timedelta(hours=-11))]
+    [UTC, timezone(timedelta(hours=5, minutes=45)), timezone(timedelta(hours=-11))]
 )
 times = st.datetimes(datetime(2, 1, 1), datetime(9998, 1, 1), timezones=zones)
 scalars = st.one_of(

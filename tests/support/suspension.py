@@ -3,8 +3,6 @@
 velocity/_core/db/yield.h describes the protocol.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Observes whether the calls of velocity.aio use a thread."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Threads that start together and propagate their exceptions to the test."""
 
-from __future__ import annotations
-
 import gc
 import itertools
 import os

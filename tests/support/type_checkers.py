@@ -1,7 +1,5 @@
 """Runs mypy and pyright on a program, as a user of the package would."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Downloads the source distributions that contain the frameworks' own test suites, and runs them."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

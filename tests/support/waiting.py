@@ -3,8 +3,6 @@
 tests/unit/test_tidy_waits.py keeps other waits out of the tests.
 """
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import os
@@ -16,7 +14,7 @@ import threading
 import time
 import traceback
 from collections.abc import Callable, Coroutine, Iterator
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 # Seconds. It catches hangs, and is far above what a loaded machine or a sanitizer needs.
 DEADLINE = 900 if os.environ.get("VELOCITY_SANITIZE") == "thread" else 180
@@ -50,14 +48,14 @@ def eventually(condition: Callable[[], object], every: float = 0.005):
 def _source(condition: Callable[[], object]) -> str:
     try:
         return inspect.getsource(condition).strip()
-    except (OSError, TypeError):
+    except OSError, TypeError:
         return repr(condition)
 
 
 def after_expiry(expires: datetime, call: Callable[[], object]):
     """Repeat a call until one begins after the instant `expires`, and return the result of that one."""
     for _ in attempts(lambda: f"{expires} is still in the future"):
-        began = datetime.now(timezone.utc)
+        began = datetime.now(UTC)
         result = call()
         if began > expires:
             return result

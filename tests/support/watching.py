@@ -1,7 +1,5 @@
 """Helpers to compare the events of a watch, and to rebuild a collection from them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from support.waiting import DEADLINE

@@ -1,7 +1,5 @@
 """Handlers for `velocity worker`. A job's body names a file, which it waits for."""
 
-from __future__ import annotations
-
 import asyncio
 import multiprocessing
 import os

@@ -1,7 +1,5 @@
 """Starts `velocity worker` in a temporary working directory."""
 
-from __future__ import annotations
-
 import os
 import sys
 from contextlib import ExitStack, suppress

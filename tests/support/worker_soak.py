@@ -3,8 +3,6 @@
 Each healthy job must take effect once, only faulty ones may be dead, and no process may be left.
 """
 
-from __future__ import annotations
-
 import argparse
 import ctypes
 import itertools

@@ -1,7 +1,5 @@
 """A feed reader omits exactly the batches in its `skipped` set."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """The attributes of errors: in copies, on the wire, from older servers and in the manual."""
 
-from __future__ import annotations
-
 import copy
 import dataclasses
 import errno

@@ -1,7 +1,5 @@
 """The core's declarations of OpenSSL's functions and constants agree with OpenSSL's headers."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import subprocess

@@ -1,7 +1,5 @@
 """The package: exported errors, an unbuilt source tree, closing at exit, the GIL and typing."""
 
-from __future__ import annotations
-
 import os
 import pickle
 import subprocess

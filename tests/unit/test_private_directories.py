@@ -1,7 +1,5 @@
 """Tests that switch users leave the permissions of the developer's directories unchanged."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

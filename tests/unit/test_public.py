@@ -1,7 +1,5 @@
 """The public API is importable, documented and typed, and the stubs match the extensions."""
 
-from __future__ import annotations
-
 import ast
 import importlib
 import inspect

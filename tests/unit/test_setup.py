@@ -1,7 +1,5 @@
 """What setup.py does before it compiles anything."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

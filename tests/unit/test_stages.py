@@ -1,7 +1,5 @@
 """Every test belongs to a stage of .ci/run, .ci/gate or .ci/search, and no stage hides a skip."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

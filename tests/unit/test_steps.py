@@ -1,7 +1,5 @@
 """Sorting and freeing in steps give the usual results, and full collections are only postponed."""
 
-from __future__ import annotations
-
 import gc
 import random
 import subprocess

@@ -1,7 +1,5 @@
 """Only the adapter imports pysyncobj or uses its private members."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

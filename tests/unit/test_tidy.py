@@ -1,7 +1,5 @@
 """Coding conventions that can be checked automatically."""
 
-from __future__ import annotations
-
 import ast
 import functools
 import re

@@ -1,7 +1,5 @@
 """Code does not parse or rewrite our own messages. It uses the codes and attributes of errors."""
 
-from __future__ import annotations
-
 import ast
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Only velocity/_core/platform and velocity/py/platform depend on the operating system."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 A line that has to break a rule gives the reason in a comment: `# no deadline: ...`.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """APScheduler's own tests of job stores, from its source distribution."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.upstream import run_suite

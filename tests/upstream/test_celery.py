@@ -3,8 +3,6 @@
 Their tasks record what they do in a Redis server, which is neither the broker nor the backend.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The same scenarios with real workers on Redis and on VelocityDB. Their outcomes must be equal."""
 
-from __future__ import annotations
-
 import gc
 from functools import partial
 

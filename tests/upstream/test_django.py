@@ -1,7 +1,5 @@
 """Django's tests of cache backends, and django-tasks' tests of its immediate backend."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

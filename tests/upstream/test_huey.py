@@ -1,7 +1,5 @@
 """Huey's own tests, which are part of its wheel, with VelocityHuey in place of MemoryHuey."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

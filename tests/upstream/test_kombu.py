@@ -1,7 +1,5 @@
 """kombu's own tests of transports, from its source distribution."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.upstream import run_suite

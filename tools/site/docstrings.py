@@ -1,7 +1,5 @@
 """A Griffe extension that prepares the signatures shown in the API reference."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 
@@ -44,7 +42,7 @@ def wrapped_function(attribute: griffe.Attribute) -> griffe.Function | None:
     try:
         source = attribute.module[str(value).replace("[T]", "")]
         source = source.final_target if source.is_alias else source
-    except (KeyError, griffe.AliasResolutionError):  # defined outside the package
+    except KeyError, griffe.AliasResolutionError:  # defined outside the package
         return None
     if isinstance(source, griffe.Attribute) and source is not attribute:
         source = wrapped_function(source)

@@ -1,7 +1,5 @@
 """MkDocs hooks that turn the repository's Markdown files into a self-contained site."""
 
-from __future__ import annotations
-
 import logging
 import os
 import posixpath

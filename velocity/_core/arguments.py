@@ -1,7 +1,5 @@
 """Argument checks and their errors. Each call checks an argument once."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Finds the line of the application that has called the library, also across an `await`."""
 
-from __future__ import annotations
-
 import sys
 import warnings
 from collections.abc import Container

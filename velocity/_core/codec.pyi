@@ -2,11 +2,9 @@
 tests and benchmarks.
 """
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Buffer, Callable, Iterable, Mapping
 from datetime import datetime
 from typing import Any, final
-
-from typing_extensions import Buffer
 
 def hash64(data: Buffer, seed: int = 0) -> int:
     """Return the XXH3-64 hash of a contiguous buffer."""

@@ -2,9 +2,7 @@
 
 from collections.abc import Callable, Iterator, Mapping
 from datetime import datetime
-from typing import Any, TypeVar, final
-
-T = TypeVar("T")
+from typing import Any, final
 
 def order_key(value: Any, descending: bool = False, native_types: bool = True) -> bytes:
     """Return bytes that sort as values do, across types. Equal values have equal keys.
@@ -136,7 +134,7 @@ class Records:
 class OfDocument:
     """Base of Python classes whose instances may be backed by a document; see object_of."""
 
-def object_of(cls: type[T], document: Document) -> T:
+def object_of[T](cls: type[T], document: Document) -> T:
     """Return an instance of `cls`, a subclass of OfDocument, whose FromDocument attributes are read
     from `document`.
     """

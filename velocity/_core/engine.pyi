@@ -2,13 +2,12 @@
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import timedelta
-from typing import IO, Any, NoReturn, TypeVar, final, overload
+from typing import IO, Any, NoReturn, final, overload
 
 from velocity._core.document import Document
 from velocity._core.filter import Filter
 from velocity._core.foreign import Default, Fields, TimeToLive
 
-T = TypeVar("T")
 _Objects = Sequence[Mapping[str, Any]]
 
 BUILD: str  # the build profile (setup.py)
@@ -173,7 +172,7 @@ class Engine:
 class WouldBlock(BaseException):
     """A call on the event loop would have had to wait, and has had no effect."""
 
-def without_commit_wait(call: Callable[..., T], /, *args: Any, **kwargs: Any) -> T:
+def without_commit_wait[T](call: Callable[..., T], /, *args: Any, **kwargs: Any) -> T:
     """Make a call in which writes by id, commits, validation, queue calls and new change readers
     raise WouldBlock instead of waiting for the commit lock. It must make at most one write.
     """
@@ -181,7 +180,7 @@ def without_commit_wait(call: Callable[..., T], /, *args: Any, **kwargs: Any) ->
 def before_commit_wait() -> int:
     """Raise WouldBlock within `without_commit_wait`, or in an inline call that has not written."""
 
-def without_sync_wait(call: Callable[[], T], is_inline: bool, /) -> T:
+def without_sync_wait[T](call: Callable[[], T], is_inline: bool, /) -> T:
     """Make a call whose writes return before they are durable, even with sync_writes.
 
     Until its first write, an inline call raises WouldBlock instead of waiting for a lock or for a
@@ -189,7 +188,7 @@ def without_sync_wait(call: Callable[[], T], is_inline: bool, /) -> T:
     `unthrottled`.
     """
 
-def unthrottled(call: Callable[..., T], /, *args: Any) -> T:
+def unthrottled[T](call: Callable[..., T], /, *args: Any) -> T:
     """Make a call whose writes are not slowed down while compaction is behind."""
 
 def take_unpaid_delay(engine: Engine) -> float:
@@ -210,12 +209,12 @@ class EngineSnapshot:
     def close(self) -> None: ...
     def list_collections(self) -> list[str]: ...
     def _locate(self, name: str) -> tuple[int, str]: ...
-    def _handle(self, kind: type[T], live: QueryBase) -> T: ...
+    def _handle[T](self, kind: type[T], live: QueryBase) -> T: ...
 
 def snapshot_statistics(engine: Engine) -> dict[str, float]: ...
 def retention_switch_off(off: bool) -> None: ...
 def snapshots_near_limit(engine: Engine) -> bool: ...
-def with_commit_lock(engine: Engine, call: Callable[[], T]) -> T:
+def with_commit_lock[T](engine: Engine, call: Callable[[], T]) -> T:
     """For tests: hold the commit lock during a call, which must not use the engine."""
 
 class WriteLock:
@@ -234,7 +233,7 @@ class WriteLock:
 
 class LockHolder:
     """A context manager that releases the lock that it has taken, even after Ctrl-C."""
-    def __enter__(self: T) -> T: ...
+    def __enter__[T](self: T) -> T: ...
     def __exit__(self, *error: object) -> None: ...
     def _hold(self, lock: Any) -> None:
         """Enter a context manager until the block ends. Requires: not `locked`."""
@@ -293,7 +292,7 @@ class CollectionBase:
     def get(self, id: str, default: None = None, *, consistency: Any = None) -> Document | None:
         """Return the document with this id, or `default` if it does not exist."""
     @overload
-    def get(self, id: str, default: T, *, consistency: Any = None) -> Document | T:
+    def get[T](self, id: str, default: T, *, consistency: Any = None) -> Document | T:
         """Return the document with this id, or `default` if it does not exist."""
     def get_many(self, ids: Iterable[str], *, consistency: Any = None) -> list[Document | None]:
         """Return the documents with these ids, in order, with None for each missing one."""
@@ -1086,7 +1085,7 @@ def close_block(transaction: object) -> None:
 def check_write(handle: object) -> int:
     """Warn if the caller is in a transaction block of the database that has this collection."""
 
-def begin_transaction(
+def begin_transaction[T](
     kind: type[T], db: object, engine: Engine | None, handles: dict[str, Any]
 ) -> T | None:
     """Return a new transaction, or None unless `engine` is open and writable in this process."""

@@ -1,11 +1,7 @@
 """The database's exceptions. A message states the problem, its location and the remedy."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
-from typing import Any, TypeVar, cast
-
-E = TypeVar("E", bound="VelocityError")
+from typing import Any, cast
 
 NOTHING_CHANGED = "Nothing was changed"
 HANDLES_KEEP_OPEN = (
@@ -50,7 +46,7 @@ class VelocityError(Exception):
         if attributes:
             self.amend(**attributes)
 
-    def amend(self: E, **attributes: Any) -> E:
+    def amend[E: VelocityError](self: E, **attributes: Any) -> E:
         """Set attributes, compose the message from them, and return the error.
 
         Args:
@@ -72,7 +68,7 @@ class VelocityError(Exception):
         return self
 
     @classmethod
-    def from_error(cls: type[E], error: Exception | str, prefix: str = "") -> E:
+    def from_error[E: VelocityError](cls: type[E], error: Exception | str, prefix: str = "") -> E:
         """Return an error of this class with the attributes of another.
 
         Args:

@@ -1,7 +1,5 @@
 """Checks the arguments of filter operators, once, when a filter is compiled."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping
 from datetime import datetime

@@ -3,8 +3,6 @@
 Callers of the compiler never see these classes: it raises a plain QueryError with the final text.
 """
 
-from __future__ import annotations
-
 from velocity._core.errors import QueryError
 
 

@@ -5,12 +5,10 @@ datetimes; dataclasses, pydantic models and msgspec structs become objects. Anyt
 to the program's `default` function, as in json.dumps.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 from enum import Enum
 from typing import Any, ClassVar, Protocol
 
@@ -151,7 +149,7 @@ def _scalar(value: Any, native_types: bool) -> Any:
         if not isinstance(time, datetime):
             return value
         if not native_types:
-            return time.replace(tzinfo=timezone.utc)
+            return time.replace(tzinfo=UTC)
         return time.date() if type(value.item()) is date else time
     converted = value.item()
     return converted if type(converted) in _NATIVE else value

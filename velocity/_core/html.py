@@ -1,7 +1,5 @@
 """Renders documents as an HTML table, for notebooks."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

@@ -1,10 +1,9 @@
 from collections.abc import Callable, Mapping, Set
-from typing import Any, Generic, TypeVar, final
+from typing import Any, final
 
 from velocity._core.document import Document
 
 _Decode = Callable[[Any], Any]
-_T = TypeVar("_T")
 
 ROOT: str  # the field of a document whose model is not serialized as an object
 INVALID: tuple[type[Exception], ...]  # raised for a value that does not fit a model
@@ -79,7 +78,7 @@ class Special:
         self, attribute: str, stored: str, input: str, aliases: frozenset[str]
     ) -> None: ...
 
-class BindingBase(Generic[_T]):
+class BindingBase[T]:
     def key(self, id: Any) -> Any:
         """Return the document id for a value of the id field. The backend rejects other values."""
     def own_id(self, value: Any) -> str | None:
@@ -88,7 +87,7 @@ class BindingBase(Generic[_T]):
         """Return the value of an instance's version field, if it is set."""
     def own_revision(self, value: Any) -> str | None:
         """Return the value of an instance's revision field, if it is set."""
-    def instance(self, collection: str, document: Document) -> _T:
+    def instance(self, collection: str, document: Document) -> T:
         """Return the instance for a document. Raises SchemaError."""
     def try_claim(self, collection: Any, filter: Any, update: Any, sort: Any, compile: Any) -> Any:
         """Make one attempt of `find_one_and_update`. `compile` is the class `CompiledUpdate`.
@@ -103,7 +102,7 @@ class BindingBase(Generic[_T]):
         version: int,
         fields: Mapping[str, Any],
         revision: str | None = None,
-    ) -> _T:
+    ) -> T:
         """Return the instance for the parts of a document. Raises SchemaError."""
     def fields(
         self,
@@ -120,16 +119,16 @@ class BindingBase(Generic[_T]):
         instance without computed fields needs no more if its values have the declared classes, or
         if it reads back the same.
         """
-    def _read_back(self, id: str, version: int, fields: Any) -> _T:
+    def _read_back(self, id: str, version: int, fields: Any) -> T:
         """Return the instance for fields that are about to be written. Raises one of INVALID."""
     def _stored(self, id: str, value: Any, kept: Set[str]) -> Any:
         """Return the fields of an instance. Of the special ones, only those in `kept` stay."""
 
 @final
-class ByShape(Generic[_T]):
-    def __init__(self, function: Callable[[dict[str, Any]], _T]) -> None: ...
+class ByShape[T]:
+    def __init__(self, function: Callable[[dict[str, Any]], T]) -> None: ...
     def __len__(self) -> int: ...
     def convert(self, otherwise: _Decode, value: Any) -> Any:
         """Apply the result of `get`, which is a function, or else `otherwise` to the value."""
-    def get(self, value: Any) -> _T | None:
+    def get(self, value: Any) -> T | None:
         """Return the function's result, or None for anything but a small dict."""

@@ -1,7 +1,5 @@
 """Distinguishes exceptions raised by signal handlers from I/O errors of the same class."""
 
-from __future__ import annotations
-
 import os
 
 

@@ -9,11 +9,9 @@ to other threads, and `release` and `LongList` do so while they free a large str
 
 from collections.abc import Callable, Iterable
 from datetime import timedelta
-from typing import Any, TypeVar, final
+from typing import Any, final
 
 from velocity._core.errors import QueryTimeoutError
-
-_T = TypeVar("_T")
 
 @final
 class Limits:
@@ -36,7 +34,7 @@ class Limits:
     ) -> Limits: ...
     def __enter__(self) -> Limits: ...
     def __exit__(self, kind: object, error: object, trace: object) -> None: ...
-    def run(self, function: Callable[..., _T], /, *args: Any, **kwargs: Any) -> _T:
+    def run[T](self, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> T:
         """Check the limits, and call the function within them."""
     def cancel(self) -> None:
         """Stop the work at its next check. Thread-safe, and may precede the work."""
@@ -68,7 +66,7 @@ class Growth:
         """Raise MemoryLimitError if the loop has taken most of what was left."""
 
 @final
-class LongList(list[_T]):
+class LongList[T](list[T]):
     """A list for intermediate results, which frees its items with `release` when it is freed."""
 
 @final
@@ -98,7 +96,7 @@ def is_bounded() -> bool:
 def size_of(value: object) -> int:
     """Return the bytes that a `Meter` counts for a value, also if there is no budget."""
 
-def fill(kept: list[_T], items: Iterable[_T], memory: float) -> bool:
+def fill[T](kept: list[T], items: Iterable[T], memory: float) -> bool:
     """Append items until they exceed `memory`, which is below the budget or else infinite. Return
     whether all of them fit.
     """
@@ -109,9 +107,9 @@ def budget() -> float:
 def is_cancelled() -> bool:
     """Return whether the running call was cancelled."""
 
-def within(
-    timeout: float | timedelta | None, function: Callable[..., _T], /, *args: Any, **kwargs: Any
-) -> _T:
+def within[T](
+    timeout: float | timedelta | None, function: Callable[..., T], /, *args: Any, **kwargs: Any
+) -> T:
     """Call a function with a timeout, unless that is None."""
 
 def remaining() -> float | None:
@@ -138,17 +136,17 @@ def unlimited(*, must_complete: bool = False) -> Limits:
     With `must_complete`, the container's memory does not stop them either.
     """
 
-def checked(items: Iterable[_T]) -> Iterable[_T]:
+def checked[T](items: Iterable[T]) -> Iterable[T]:
     """Check the limits and a `Growth` at each item, and let other threads run.
 
     Without limits or a `FullCollectionDelay`, return `items` itself.
     """
 
-def held(items: Iterable[_T]) -> Iterable[_T]:
+def held[T](items: Iterable[T]) -> Iterable[T]:
     """Like `checked`, for items that the caller keeps: they also count against the budget."""
 
-def held_list(items: Iterable[_T]) -> list[_T]:
+def held_list[T](items: Iterable[T]) -> list[T]:
     """Return `list(held(items))`. After an error, `release` frees the items so far."""
 
-def checked_copy(items: Iterable[_T]) -> list[_T]:
+def checked_copy[T](items: Iterable[T]) -> list[T]:
     """Return the items as a new list. Raise MemoryLimitError if it does not fit the container."""

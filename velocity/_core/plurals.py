@@ -1,7 +1,5 @@
 """Counts in messages."""
 
-from __future__ import annotations
-
 _ENDINGS = {"ies": "y", "shes": "sh", "sses": "ss", "xes": "x", "s": ""}
 
 

@@ -1,7 +1,5 @@
 """Describes results for `print`: by their documents, or by the way to read them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from velocity._core.plurals import counted

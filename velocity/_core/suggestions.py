@@ -1,11 +1,9 @@
 """Suggestions for misspelt names, for use in error messages."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from itertools import islice
 
-from velocity._core.errors import E, advice_text
+from velocity._core.errors import VelocityError, advice_text
 
 # They bound the time that building one message takes.
 NAME_LENGTH_MAX = 64
@@ -44,7 +42,9 @@ def similar(name: object, candidates: Iterable[str]) -> tuple[str, ...]:
     return () if found is None else (found,)
 
 
-def unknown_name_error(kind: type[E], problem: str, name: object, known: Collection[str]) -> E:
+def unknown_name_error[E: VelocityError](
+    kind: type[E], problem: str, name: object, known: Collection[str]
+) -> E:
     """Return an error that suggests the nearest known name, or lists them if none is near."""
     found = similar(name, known)
     return kind(problem if found else problem + suggest_or_list(name, known), suggestions=found)

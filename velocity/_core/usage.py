@@ -5,24 +5,20 @@ calls for servers and for the Raft log, where a filter that turns warnings into 
 effect.
 """
 
-from __future__ import annotations
-
 import sys
 import warnings
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from types import CodeType, FrameType
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from velocity._core.arguments import has_id_order, is_absent
 from velocity._core.errors import UsageWarning, VelocityError
 
-F = TypeVar("F", bound=Callable[..., Any])
-
 _FORWARDERS: set[CodeType] = set()
 
 
-def forwarder(function: F) -> F:
+def forwarder[F: Callable[..., Any]](function: F) -> F:
     """Mark a function of the library whose calls count as those of its own caller."""
     _FORWARDERS.add(function.__code__)
     return function

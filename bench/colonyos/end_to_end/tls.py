@@ -17,7 +17,7 @@ class Certificate(NamedTuple):
     key: Path
 
     @classmethod
-    def in_directory(cls, directory: Path) -> "Certificate":
+    def in_directory(cls, directory: Path) -> Certificate:
         """Return the files that `velocity cluster init-certs` creates for the name `api`."""
         return cls(directory / "ca.pem", directory / "api.pem", directory / "api.key")
 

@@ -8,8 +8,6 @@ is put. Latency is the CPU time of the calling thread, in interleaved blocks. Ea
 new key to a full cache. Only diskcache and VelocityDB copy their values.
 """
 
-from __future__ import annotations
-
 import argparse
 import tempfile
 import time

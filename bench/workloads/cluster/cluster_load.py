@@ -13,8 +13,6 @@ their p50 and p99 in nanoseconds, and their number. etcd/main.go does the same f
 Claims and workers also run on earlier releases, so they may use only the public API.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import threading

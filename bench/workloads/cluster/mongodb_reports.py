@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Callable, Iterator
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from functools import partial
 from statistics import median
@@ -14,7 +14,7 @@ from bench.harness.timing import WrongAnswerError
 
 PYMONGO, TUNED = "pymongo", "pymongo, classic engine"
 CUSTOMERS = 100
-START = datetime(2026, 1, 1, tzinfo=timezone.utc)
+START = datetime(2026, 1, 1, tzinfo=UTC)
 ITEMS = ["pen", "ink", "pad", "clip", "tape"]
 
 _MONTH = {"$dateToString": {"date": "$at", "format": "%Y-%m"}}

@@ -7,8 +7,6 @@ no `aggregate`, so a loop groups their results. The Python loops run over a dict
 written for each query, whereas the databases receive filters and updates.
 """
 
-from __future__ import annotations
-
 import sys
 from collections import defaultdict
 from collections.abc import Callable, Iterable

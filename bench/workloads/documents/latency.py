@@ -88,7 +88,7 @@ class Overwriter:
                 put(document_id(number), document(number, revision))
             self.writes += CHUNK
 
-    def __enter__(self) -> "Overwriter":
+    def __enter__(self) -> Overwriter:
         self.thread.start()
         return self
 

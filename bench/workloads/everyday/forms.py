@@ -10,7 +10,7 @@ import sqlite3
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from importlib.machinery import ModuleSpec
 from typing import Any
 
@@ -21,7 +21,7 @@ from bench.harness.rounds import for_each, interleaved, verify
 from bench.harness.tables import counted, latency_cell, quotient, table
 
 COUNT, CALLS = 20_000, 100
-START = datetime(2026, 1, 1, tzinfo=timezone.utc)
+START = datetime(2026, 1, 1, tzinfo=UTC)
 INDEXES = ["user", "n", "email", "at", "tags", "address.zip", ["state", "-priority", "n"]]
 SCHEMA = """
 CREATE TABLE jobs (id TEXT PRIMARY KEY, user TEXT, state TEXT, priority INTEGER, n INTEGER,

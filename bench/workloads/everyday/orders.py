@@ -1,12 +1,12 @@
 """Seeded nested documents: orders and their customers."""
 
 import random
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from itertools import accumulate
 
 from bench.harness.data import SEED, Fields
 
-START = datetime(2026, 1, 1, tzinfo=timezone.utc)
+START = datetime(2026, 1, 1, tzinfo=UTC)
 STATES = ("new", "paid", "sent", "done")
 CITIES = 200
 

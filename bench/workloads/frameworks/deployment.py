@@ -72,7 +72,7 @@ class Deployment:
         try:
             os.write(self._producer.stdin.fileno(), f"{line}\n".encode())
             return read_line(self._producer)
-        except (BrokenPipeError, RuntimeError):
+        except BrokenPipeError, RuntimeError:
             raise self._failure("the producer") from None
 
     def _cpu_ns(self) -> int:

@@ -19,7 +19,7 @@ import time
 from collections.abc import Callable, Container
 from importlib.util import find_spec
 from pathlib import Path
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from bench.harness.command import (
     ROOT,
@@ -41,8 +41,6 @@ CACHE_MB = 64
 BATCH = 10_000
 TIMED_GETS, WARM_UP_GETS = 5000, 100_000
 RANDOM_GETS = 200_000
-
-T = TypeVar("T")
 
 
 class Store(Protocol):
@@ -244,7 +242,7 @@ def write_until_killed(store: Store, count: int, seconds: float) -> None:
     os.kill(os.getpid(), signal.SIGKILL)
 
 
-def timed(call: Callable[..., T], *arguments: Any) -> tuple[T, float]:
+def timed[T](call: Callable[..., T], *arguments: Any) -> tuple[T, float]:
     """Return the call's result and the CPU milliseconds of all threads during the call."""
     start = time.process_time()
     result = call(*arguments)

@@ -1,7 +1,5 @@
 """A real PostgreSQL server, and a copy of a ColonyOS site in it for each test."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.backends import EMBEDDED

@@ -1,7 +1,5 @@
 """velocity colonyos import, against a real PostgreSQL server."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

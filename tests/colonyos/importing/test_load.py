@@ -1,9 +1,7 @@
 """load stores objects as given, and work continues from them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 
@@ -77,7 +75,7 @@ def test_retention_uses_the_given_times(adapter):
 
     old, new = (c.Log("p", COLONY, WORKER, each) for each in ("old", "new"))
     adapter.load([(old, at(0)), new, (attribute("old"), at(0)), attribute("new")])
-    adapter.apply_retention_policy(int((datetime.now(timezone.utc) - at(86_400)).total_seconds()))
+    adapter.apply_retention_policy(int((datetime.now(UTC) - at(86_400)).total_seconds()))
     assert adapter.get_logs_by_process_id("p", 9) == [new]
     assert adapter.get_attributes("p") == [attribute("new")]
 

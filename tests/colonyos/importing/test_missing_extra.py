@@ -1,7 +1,5 @@
 """velocity colonyos import without psycopg."""
 
-from __future__ import annotations
-
 import sys
 
 from velocity.py.tools.cli import main

@@ -1,7 +1,5 @@
 """The ColonyOS server keeps the processes that it stored before it rejected their workflow."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Process assignment: each condition, the general and named pools, queue order, assign_process."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

@@ -6,8 +6,6 @@ All processes are queued before the first claim. A claim that starts after anoth
 therefore get a later process from its executor type's queue, whichever threads make them.
 """
 
-from __future__ import annotations
-
 import random
 import time
 

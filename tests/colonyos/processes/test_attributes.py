@@ -1,7 +1,5 @@
 """Attributes: key-value pairs that belong to a process and follow its state."""
 
-from __future__ import annotations
-
 import dataclasses
 
 import pytest

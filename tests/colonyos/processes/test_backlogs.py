@@ -1,7 +1,5 @@
 """Queues that begin with many processes that an executor cannot run."""
 
-from __future__ import annotations
-
 import random
 import subprocess
 import sys

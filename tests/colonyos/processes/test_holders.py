@@ -1,7 +1,5 @@
 """Only the executor that is running a process may write to it, and only approved ones claim."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import timedelta
 

@@ -1,8 +1,6 @@
 """SIGKILL while threads assign and close: no acknowledged write is lost, nothing is assigned
 twice."""
 
-from __future__ import annotations
-
 import copy
 import json
 

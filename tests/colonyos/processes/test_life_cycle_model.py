@@ -3,8 +3,6 @@
 The model implements ColonyOS's rules for process states, and has its own clock.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import tempfile

@@ -4,8 +4,6 @@ The queue and the process lists are read in order from an index. explain confirm
 no more documents than needed.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from support.colonyos.processes import COLONY, SIZES, TYPE, claim, ids, spec

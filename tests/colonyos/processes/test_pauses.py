@@ -1,7 +1,5 @@
 """Pauses: a paused colony assigns no processes, even after a restart."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.colonyos.processes import add, claim

@@ -1,8 +1,6 @@
 """Process arguments: a wrong type rejects the entire call, and transitions update the passed
 object."""
 
-from __future__ import annotations
-
 import pytest
 
 from velocity import SchemaError

@@ -1,9 +1,7 @@
 """Process state transitions: the fields that each one changes, and the states that forbid it."""
 
-from __future__ import annotations
-
 import copy
-from datetime import timedelta, timezone
+from datetime import UTC, timedelta, timezone
 
 import pytest
 
@@ -336,7 +334,7 @@ def test_explicit_deadlines_are_stored_and_assign_overrides_exec_deadline(adapte
     found = stored(adapter, process)
     assert found.execdeadline == process.execdeadline == zone
     assert found.waitdeadline == process.waitdeadline == zone + SECOND
-    assert found.execdeadline.tzinfo is timezone.utc
+    assert found.execdeadline.tzinfo is UTC
     adapter.unassign(process)
     assert stored(adapter, process).execdeadline == zone
     adapter.assign("e", process)  # recomputes the deadline

@@ -1,11 +1,9 @@
 """Adding processes: stored fields, fields set on the passed object, validation and reading back."""
 
-from __future__ import annotations
-
 import copy
 import json
 import pickle
-from datetime import timedelta, timezone
+from datetime import UTC, timedelta, timezone
 
 import pytest
 from hypothesis import given
@@ -361,7 +359,7 @@ def test_invalid_input_writes_nothing(adapter, name):
 def test_deadline_in_any_time_zone_reads_back_in_utc(adapter):
     deadline = now().astimezone(timezone(timedelta(hours=5)))
     found = stored(adapter, add(adapter, execdeadline=deadline)).execdeadline
-    assert found == deadline and found.tzinfo is timezone.utc
+    assert found == deadline and found.tzinfo is UTC
 
 
 @pytest.mark.parametrize("id", ["absent", "", "x" * 5000])

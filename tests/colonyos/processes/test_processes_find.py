@@ -1,7 +1,5 @@
 """Finding, counting and removing processes: results, their order, and index use."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

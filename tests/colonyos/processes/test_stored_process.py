@@ -1,12 +1,10 @@
 """Processes and function specs that are loaded lazily from a document behave like plain ones."""
 
-from __future__ import annotations
-
 import copy
 import dataclasses
 import itertools
 import pickle
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from types import SimpleNamespace
 
 import pytest
@@ -32,7 +30,7 @@ def document_of(process):
     new = new_process(
         DATA,
         dataclasses.replace(process, processid=process.processid or "id", spec=spec, attributes=[]),
-        datetime.now(timezone.utc),
+        datetime.now(UTC),
     )
     return Document(new.id, new.fields)
 

@@ -1,7 +1,5 @@
 """handle_timeouts: which processes are past their deadlines, and how they are handled."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """Fixtures for the tests of the ColonyOS server."""
 
-from __future__ import annotations
-
 from importlib.util import find_spec
 
 import pytest

@@ -1,7 +1,5 @@
 """Long polls of executors."""
 
-from __future__ import annotations
-
 import random
 import socket
 import threading

@@ -1,9 +1,7 @@
 """Messages about crons and generators."""
 
-from __future__ import annotations
-
 import json
-from datetime import timedelta, timezone
+from datetime import UTC, timedelta, timezone
 
 import pytest
 
@@ -96,7 +94,7 @@ def test_a_cron_is_scheduled_in_the_servers_zone(adapter):
         cron = given(interval=-1, cronexpression="0 0 12 * * *")
         id = site.call(site.user, "addcron", cron=cron)["cronid"]
         reply = site.call(site.user, "runcron", cronid=id)
-    assert Cron.from_json(json.dumps(reply)).nextrun.astimezone(timezone.utc).hour == 7
+    assert Cron.from_json(json.dumps(reply)).nextrun.astimezone(UTC).hour == 7
 
 
 def test_a_generator_passes_its_packed_arguments_to_a_workflow(site):

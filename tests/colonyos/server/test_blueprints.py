@@ -1,7 +1,5 @@
 """The messages about blueprints and their definitions."""
 
-from __future__ import annotations
-
 from support.colonyos.blueprints import blueprint, definition
 from support.colonyos.sites import status_of
 

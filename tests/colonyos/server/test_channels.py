@@ -1,7 +1,5 @@
 """Channels."""
 
-from __future__ import annotations
-
 import random
 from base64 import b64decode, b64encode
 from contextlib import closing

@@ -1,7 +1,5 @@
 """The manual's commands for high availability, with only their ports replaced."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import subprocess

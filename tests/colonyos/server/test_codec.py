@@ -1,11 +1,9 @@
 """Requests and replies are decoded and encoded as the standard library does it."""
 
-from __future__ import annotations
-
 import json
 import math
 import random
-from datetime import timezone
+from datetime import UTC
 
 import pytest
 from hypothesis import given, settings
@@ -63,7 +61,7 @@ def test_mutated_messages(seed):
         text = mutated(rng, b'{"a":[%b],"b":{"c":%b}}' % (some_value(rng), some_value(rng)))
         try:
             expected = {**as_in_go(json.loads(text.decode()))}
-        except (ValueError, OverflowError, TypeError):
+        except ValueError, OverflowError, TypeError:
             with pytest.raises(SchemaError, match="the message"):
                 decode_object(text, "the message")
         else:
@@ -90,7 +88,7 @@ def test_mutated_envelopes(seed):
 
 
 def check_encoding(value):
-    text = encode_result(value, timezone.utc).decode("ascii")
+    text = encode_result(value, UTC).decode("ascii")
     decoded = [json.dumps(json.loads(each), sort_keys=True) for each in (text, value.to_json())]
     assert decoded[0] == decoded[1]
 

@@ -1,7 +1,5 @@
 """Messages about the server, colonies, users and locations."""
 
-from __future__ import annotations
-
 import pytest
 
 from bench.colonyos.client import Identity

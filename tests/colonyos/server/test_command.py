@@ -1,7 +1,5 @@
 """`velocity colonyos serve` as a process: first start, TLS, metrics and shutdown."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

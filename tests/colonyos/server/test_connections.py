@@ -1,7 +1,5 @@
 """The life of a connection, with and without TLS: pipelining, backpressure, upgrades, closing."""
 
-from __future__ import annotations
-
 import logging
 import random
 import socket

@@ -1,7 +1,5 @@
 """Messages about logs, files and snapshots."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

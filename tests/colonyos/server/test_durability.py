@@ -1,7 +1,5 @@
 """What a server has acknowledged survives kill -9, and with sync_writes a power loss."""
 
-from __future__ import annotations
-
 import errno
 import random
 from concurrent.futures import ThreadPoolExecutor

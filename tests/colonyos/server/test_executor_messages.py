@@ -1,7 +1,5 @@
 """Messages about executors and their functions."""
 
-from __future__ import annotations
-
 from bench.colonyos.client import Identity
 from support.colonyos.sites import COLONY, TYPE, open_site, spec, status_of
 from velocity.py.colonyos.constants import (

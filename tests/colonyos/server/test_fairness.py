@@ -1,13 +1,11 @@
 """A colony's requests and timers go on while another colony, or a stranger, floods the server."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import threading
 import tracemalloc
 from contextlib import contextmanager, suppress
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from functools import partial
 from unittest.mock import patch
 
@@ -34,7 +32,7 @@ from velocity.py.colonyos.server.settings import ServerSettings
 from velocity.py.colonyos.server.thread_pool import Lane, ThreadPool
 
 FLOOD = workers.THREADS + 6
-PAST = datetime(2001, 1, 1, tzinfo=timezone.utc)
+PAST = datetime(2001, 1, 1, tzinfo=UTC)
 LARGE = {
     "env": dict.fromkeys(map(str, range(results.MANY_ATTRIBUTES)), "v"),
     "args": ["x" * results.LARGE_PROCESS],

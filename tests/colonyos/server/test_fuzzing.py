@@ -1,11 +1,9 @@
 """Valid messages of every type in which one value, or the bytes of the envelope, are changed."""
 
-from __future__ import annotations
-
 import json
 import logging
 import random
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from itertools import groupby
 from operator import itemgetter
 from select import select
@@ -102,7 +100,7 @@ def check_listings(scene, collections):
 
 def check_work(scene):
     """Check that the timers still run, and that all processes can be assigned, closed and listed."""
-    adapter, later = scene.adapter, datetime.now(timezone.utc) + timedelta(days=1)
+    adapter, later = scene.adapter, datetime.now(UTC) + timedelta(days=1)
     for generator in adapter.find_generators_by_colony_name(COLONY, 9):
         adapter.pack_generator(generator.generatorid, "a")
     adapter.run_generators()

@@ -1,7 +1,5 @@
 """With sync_writes, requests share syncs, and nothing reveals a write before its sync."""
 
-from __future__ import annotations
-
 import errno
 import select
 from concurrent.futures import ThreadPoolExecutor

@@ -1,8 +1,6 @@
 """Every signed request of an executor is a heartbeat."""
 
-from __future__ import annotations
-
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 
@@ -13,7 +11,7 @@ from support.waiting import eventually
 from velocity.colonyos import RUNNING, ZERO_TIME, Executor
 from velocity.py.colonyos.server import timers
 
-PAST = datetime(2001, 1, 1, tzinfo=timezone.utc)
+PAST = datetime(2001, 1, 1, tzinfo=UTC)
 
 
 @pytest.fixture

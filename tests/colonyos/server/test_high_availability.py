@@ -3,8 +3,6 @@
 VELOCITY_TEST_SEED and VELOCITY_TEST_SECONDS vary and extend the run with failing servers.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import random

@@ -1,7 +1,5 @@
 """The HTTP layer: paths, CORS, malformed requests, and the bounds on bodies and connections."""
 
-from __future__ import annotations
-
 import gzip
 import logging
 import random

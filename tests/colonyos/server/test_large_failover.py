@@ -1,7 +1,5 @@
 """A server is killed amid the Raft entries of a submission, or the batches of an operation."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 

@@ -3,8 +3,6 @@
 VELOCITY_TEST_TASKS is its size. `make large-workflow` runs 20,000 tasks.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 import time

@@ -1,7 +1,5 @@
 """The index of idle executors, compared with the database's own matching."""
 
-from __future__ import annotations
-
 import random
 from unittest.mock import patch
 

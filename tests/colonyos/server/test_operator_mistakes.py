@@ -1,7 +1,5 @@
 """The server's log explains a mistake that the client cannot be told about."""
 
-from __future__ import annotations
-
 import socket
 from contextlib import suppress
 

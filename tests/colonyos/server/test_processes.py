@@ -1,7 +1,5 @@
 """Messages about processes and their attributes."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

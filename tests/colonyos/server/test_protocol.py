@@ -1,7 +1,5 @@
 """Envelopes, signatures and the JSON inside them."""
 
-from __future__ import annotations
-
 import json
 import random
 

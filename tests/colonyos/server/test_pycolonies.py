@@ -1,7 +1,5 @@
 """ColonyOS's Python SDK, unchanged, against the server. It signs slowly, so most tests are slow."""
 
-from __future__ import annotations
-
 import ast
 import socket
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A message with a small reply examines no more documents on a larger site."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """The reader of HTTP requests, on input that is split anywhere, damaged or endless."""
 
-from __future__ import annotations
-
 import random
 from itertools import pairwise
 

@@ -1,7 +1,5 @@
 """A server finishes the removals that another has left unfinished."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.colonyos.removals import interrupt, put_records

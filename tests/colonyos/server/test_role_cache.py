@@ -1,7 +1,5 @@
 """A change of a role applies to the next request, wherever it was made."""
 
-from __future__ import annotations
-
 from unittest.mock import patch
 
 import pytest

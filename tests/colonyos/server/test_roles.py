@@ -1,7 +1,5 @@
 """Every message type with every role."""
 
-from __future__ import annotations
-
 import fnmatch
 import json
 import re

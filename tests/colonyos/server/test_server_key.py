@@ -1,7 +1,5 @@
 """The server id of a new site: a crash at any point leaves no stored id without its key."""
 
-from __future__ import annotations
-
 import os
 import stat
 import sys

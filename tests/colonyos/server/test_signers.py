@@ -1,7 +1,5 @@
 """The recovery of ids from signatures, and its cache."""
 
-from __future__ import annotations
-
 import pytest
 
 from bench.colonyos.client import Identity

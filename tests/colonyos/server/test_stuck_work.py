@@ -1,9 +1,7 @@
 """Situations that must not leave a queue, a cron, a generator or an executor stuck."""
 
-from __future__ import annotations
-
 import json
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from functools import partial
 
 import pytest
@@ -123,7 +121,7 @@ def test_an_executor_is_not_stale_right_after_a_long_process(site):
     submit(site, maxexectime=10**6)
     id = assign(site)
     site.call(site.executor, "closesuccessful", processid=id)
-    end = datetime.now(timezone.utc) + 5 * hour
+    end = datetime.now(UTC) + 5 * hour
     adapter.db["processes"].update(id, {"endtime": end})
     assert adapter.remove_stale_executors(3600, end + hour / 2, keep_busy=True) == []
     assert len(adapter.remove_stale_executors(3600, end + 2 * hour, keep_busy=True)) == 1
@@ -140,7 +138,7 @@ def test_a_cron_is_rejected_if_its_processes_could_not_store_the_initiator(site)
 def test_a_process_begins_a_new_wait_when_its_executor_is_removed(site):
     id = site.call(site.user, "submitfuncspec", spec=spec(maxwaittime=600))["processid"]
     site.call(site.executor, "assignprocess", colonyname=COLONY, timeout=-1)
-    moment, hour = datetime.now(timezone.utc), timedelta(hours=1)
+    moment, hour = datetime.now(UTC), timedelta(hours=1)
     site.adapter.db["processes"].update(id, {"waitdeadline": moment - hour})  # it has run for long
     site.call(site.owner, "removeexecutor", colonyname=COLONY, executorname="executor")
     assert site.adapter.handle_timeouts(moment) == 0

@@ -1,7 +1,5 @@
 """Subscriptions to processes, and the limits of WebSockets."""
 
-from __future__ import annotations
-
 import socket
 from contextlib import ExitStack
 from functools import partial

@@ -1,7 +1,5 @@
 """Crons and generators whose initiator or previous run has gone, or that are invalid."""
 
-from __future__ import annotations
-
 import json
 from datetime import timedelta
 from itertools import count

@@ -1,7 +1,5 @@
 """Times in replies have the site's offset, because the `colonies` command prints no zone."""
 
-from __future__ import annotations
-
 import json
 import re
 from zoneinfo import ZoneInfo

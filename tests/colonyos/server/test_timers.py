@@ -1,10 +1,8 @@
 """The timers of a server."""
 
-from __future__ import annotations
-
 import json
 import threading
-from datetime import datetime, timedelta, timezone, tzinfo
+from datetime import UTC, datetime, timedelta, timezone, tzinfo
 
 import pytest
 
@@ -19,7 +17,7 @@ from velocity.py.colonyos.server.timers import Uptime
 
 OFTEN = 0.01
 WORKFLOW = json.dumps({"colonyname": COLONY, "functionspecs": [spec()]})
-PAST = datetime(2001, 1, 1, tzinfo=timezone.utc)
+PAST = datetime(2001, 1, 1, tzinfo=UTC)
 
 
 def add_generator(site):
@@ -113,7 +111,7 @@ def test_a_stuck_timer_does_not_delay_the_others(adapter):
         def fromutc(self, moment):
             stuck.set()
             wait_until_set(released)
-            return moment.replace(tzinfo=timezone.utc)
+            return moment.replace(tzinfo=UTC)
 
     with open_site(adapter, cron_period=OFTEN, generator_period=OFTEN, zone=StuckZone()) as site:
         try:

@@ -1,7 +1,5 @@
 """Messages about workflows."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from support.colonyos.sites import COLONY, spec, status_of

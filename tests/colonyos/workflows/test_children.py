@@ -1,7 +1,5 @@
 """Child processes that an executor adds to the workflow it is running."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.colonyos.one_step import changes_of_one_step

@@ -1,9 +1,7 @@
 """Steps that use the counters have the same results as steps that walk the whole graph."""
 
-from __future__ import annotations
-
 import random
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -93,7 +91,7 @@ RARE = {
     "close again": lambda a, run: a.close_successful(run.id(c.SUCCESS)),
     "close_failed": lambda a, run: a.close_failed(run.id(), ["why"]),
     "cancel": lambda a, run: a.cancel_process_graph(run.graph),
-    "time out": lambda a, run: a.handle_timeouts(datetime.now(timezone.utc) + timedelta(hours=1)),
+    "time out": lambda a, run: a.handle_timeouts(datetime.now(UTC) + timedelta(hours=1)),
     "put back": lambda a, run: undo_assignment(a, run.pick(c.RUNNING)),
     "remove executor": lambda a, run: run.replace_executor(),
     "add leaf": lambda a, run: run.add_child(),

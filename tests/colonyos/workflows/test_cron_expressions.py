@@ -1,8 +1,6 @@
 """Cron expressions, checked against a brute-force search and the test cases of robfig/cron."""
 
-from __future__ import annotations
-
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -12,7 +10,7 @@ from hypothesis import strategies as st
 from velocity import QueryError, SchemaError
 from velocity.py.colonyos import ZERO_TIME, Cron
 
-UTC = timezone.utc
+UTC = UTC
 SECOND = timedelta(seconds=1)
 MONTHS = "jan feb mar apr may jun jul aug sep oct nov dec".split()
 DAYS = "sun mon tue wed thu fri sat".split()

@@ -1,8 +1,6 @@
 """run_crons and run_cron: starting the workflows of crons."""
 
-from __future__ import annotations
-
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
 
@@ -22,7 +20,7 @@ from velocity.py.colonyos import (
     WorkflowSpec,
 )
 
-START = datetime(2030, 1, 1, tzinfo=timezone.utc)
+START = datetime(2030, 1, 1, tzinfo=UTC)
 MINUTE = timedelta(minutes=1)
 
 

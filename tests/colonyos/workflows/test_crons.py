@@ -1,8 +1,6 @@
 """Storing, finding and removing crons."""
 
-from __future__ import annotations
-
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -88,7 +86,7 @@ def test_absent_crons_are_none(adapter):
 def test_update_sets_run_times_and_previous_graph(adapter):
     cron = added(adapter, cronid="id", interval=7)
     other = added(adapter, "other")
-    then = datetime(2030, 1, 2, 3, 4, 5, 678901, tzinfo=timezone.utc)
+    then = datetime(2030, 1, 2, 3, 4, 5, 678901, tzinfo=UTC)
     adapter.update_cron("id", then, then - timedelta(hours=1), "graph")
     cron.nextrun, cron.lastrun, cron.prevprocessgraphid = then, then - timedelta(hours=1), "graph"
     assert adapter.get_cron_by_id("id") == cron

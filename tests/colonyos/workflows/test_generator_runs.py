@@ -1,8 +1,6 @@
 """pack_generator and run_generators: queueing arguments and submitting the workflows that are
 due."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

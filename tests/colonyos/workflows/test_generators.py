@@ -1,7 +1,5 @@
 """Generators and the queues of their arguments."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.colonyos.one_step import changes_of_one_step

@@ -1,7 +1,5 @@
 """draw_process_graph: the nodes and edges for displaying a process graph."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.colonyos.processes import spec

@@ -1,7 +1,5 @@
 """A process graph accepts any object with four methods as its storage. Copies have no storage."""
 
-from __future__ import annotations
-
 import copy
 import pickle
 

@@ -1,7 +1,5 @@
 """Process graphs: storing, finding, counting and removing them; traversal and resolve."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

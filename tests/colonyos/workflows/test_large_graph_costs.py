@@ -1,7 +1,5 @@
 """An operation on a whole workflow is linear in its size, and independent of other workflows."""
 
-from __future__ import annotations
-
 import sys
 from contextlib import contextmanager
 

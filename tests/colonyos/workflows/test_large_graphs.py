@@ -1,7 +1,5 @@
 """Workflows whose releases, failures and cancellations take several transactions."""
 
-from __future__ import annotations
-
 import itertools
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """The work of a step depends neither on the size of its workflow nor on the number of executors."""
 
-from __future__ import annotations
-
 import sys
 import threading
 import tracemalloc

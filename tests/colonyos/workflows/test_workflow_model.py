@@ -1,7 +1,5 @@
 """Model-based test of workflows: random operations on one graph, including adding children."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 import pytest

@@ -1,7 +1,5 @@
 """Workflows: adding, assigning, closing and cancelling. Each operation is atomic."""
 
-from __future__ import annotations
-
 import copy
 import threading
 

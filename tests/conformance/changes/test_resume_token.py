@@ -1,7 +1,5 @@
 """A resume token passes the writes that its stream does not report, and no undelivered event."""
 
-from __future__ import annotations
-
 import random
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """collection.watch in each storage mode: event order, blocking, closing and filters."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 

@@ -1,7 +1,5 @@
 """One watch that several threads or tasks use."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 

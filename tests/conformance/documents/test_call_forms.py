@@ -1,7 +1,5 @@
 """add_many, put_many of a mapping, update with upsert, and to_dict with an id."""
 
-from __future__ import annotations
-
 from types import MappingProxyType
 
 import pytest

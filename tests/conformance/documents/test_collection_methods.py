@@ -1,7 +1,5 @@
 """Collections: create, find, list, drop; what survives a reopen."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.store import contents

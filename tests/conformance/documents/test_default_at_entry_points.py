@@ -1,7 +1,5 @@
 """Every entry point converts its documents, filters, updates and projections with `default`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from uuid import UUID
 

@@ -1,7 +1,5 @@
 """Treating a document as a dict, or printing a result, works or names the remedy."""
 
-from __future__ import annotations
-
 import operator
 import pickle
 from collections.abc import MutableMapping

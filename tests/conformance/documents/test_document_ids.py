@@ -1,7 +1,5 @@
 """An id is any str of 1 to 1,024 bytes of UTF-8."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 

@@ -1,7 +1,5 @@
 """Collection as a MutableMapping of id -> Document, and scans in id order."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, MutableMapping
 
 import pytest

@@ -1,11 +1,9 @@
 """A Document is a snapshot: a read-only mapping with its own fields and timestamps."""
 
-from __future__ import annotations
-
 import copy
 import pickle
 from collections.abc import Mapping
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -14,7 +12,7 @@ from velocity import BatchOperation, Document
 
 
 def test_timestamps_are_timezone_aware_and_ordered(users):
-    before = datetime.now(timezone.utc) - timedelta(milliseconds=5)
+    before = datetime.now(UTC) - timedelta(milliseconds=5)
     users.insert("a", {})
     first = users["a"]
     assert first.created == first.modified
@@ -32,7 +30,7 @@ def test_timestamps_are_timezone_aware_and_ordered(users):
         <= first.created
         <= second.modified
         <= third.modified
-        <= datetime.now(timezone.utc) + timedelta(seconds=1)
+        <= datetime.now(UTC) + timedelta(seconds=1)
     )
 
 

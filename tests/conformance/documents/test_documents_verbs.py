@@ -1,7 +1,5 @@
 """The document methods: their results, errors and version numbers."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.store import contents

@@ -1,9 +1,7 @@
 """Changing the schema of a live collection is atomic, even with concurrent writes."""
 
-from __future__ import annotations
-
 import threading
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 
@@ -11,7 +9,7 @@ from support.store import contents
 from support.threads import run_threads
 from velocity import NotFoundError, Schema, SchemaError, UniqueError
 
-NOON = datetime(2026, 1, 31, 12, tzinfo=timezone.utc)
+NOON = datetime(2026, 1, 31, 12, tzinfo=UTC)
 OLD = Schema("people").add_field("name", "string", required=True)
 
 
@@ -346,4 +344,4 @@ def test_values_that_collide_after_conversion_raise_unique_error(durable):
     people = durable.reopen()["people"]
     people.delete("b")
     people.evolve(people.schema)
-    assert people["a"]["t"] == datetime(2020, 1, 1, tzinfo=timezone.utc)
+    assert people["a"]["t"] == datetime(2020, 1, 1, tzinfo=UTC)

@@ -1,8 +1,6 @@
 """TTL: no call returns an expired document, and its memory is reclaimed automatically."""
 
-from __future__ import annotations
-
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -64,7 +62,7 @@ def test_expired_document_is_treated_as_absent(name, users):
     users.insert("a", {"n": 1}, ttl=SHORT)
     doc = users.get("a")
     if doc is not None:  # it has not expired yet
-        eventually(lambda: datetime.now(timezone.utc) > doc.expires)
+        eventually(lambda: datetime.now(UTC) > doc.expires)
     assert CALLS[name](users)
 
 
@@ -136,9 +134,9 @@ def test_documents_expire_while_the_database_is_closed(durable):
     users = db.create_collection("users")
     users.put_many(((f"u{n}", {}) for n in range(500)), ttl=0.05)
     users.insert("kept", {})
-    deadline = datetime.now(timezone.utc) + timedelta(seconds=0.06)
+    deadline = datetime.now(UTC) + timedelta(seconds=0.06)
     durable.close()
-    eventually(lambda: datetime.now(timezone.utc) > deadline)
+    eventually(lambda: datetime.now(UTC) > deadline)
     db = durable.open()
     assert contents(db["users"]) == {"kept": (1, {})}
     eventually(lambda: db.stats().documents == 1)
@@ -160,9 +158,9 @@ def test_put_clears_the_expiry_and_update_keeps_it(users):
 
 def test_renewed_document_outlives_its_first_ttl(users):
     users.insert("a", {"n": 1}, ttl=0.05)
-    first = datetime.now(timezone.utc) + timedelta(seconds=0.05)
+    first = datetime.now(UTC) + timedelta(seconds=0.05)
     users.put("a", {"n": 2}, ttl=10_000)
-    eventually(lambda: datetime.now(timezone.utc) > first)
+    eventually(lambda: datetime.now(UTC) > first)
     users.put_many(((f"u{n}", {}) for n in range(100)), ttl=0.01)
     eventually(lambda: len(users) == 1)
     assert users["a"]["n"] == 2

@@ -1,7 +1,5 @@
 """A top-level field name cannot start with $, so operators passed by mistake are never stored."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.backends import cases

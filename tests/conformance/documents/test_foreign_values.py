@@ -1,11 +1,9 @@
 """Values of other libraries: numpy scalars, class instances, pandas' missing-value markers, and
 values converted by `default`."""
 
-from __future__ import annotations
-
 import enum
 from dataclasses import dataclass, field
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -24,7 +22,7 @@ from velocity import (
 numpy = pytest.importorskip("numpy")
 pandas = pytest.importorskip("pandas")
 
-NOON = datetime(2026, 5, 1, 12, tzinfo=timezone.utc)
+NOON = datetime(2026, 5, 1, 12, tzinfo=UTC)
 
 
 @dataclass
@@ -151,7 +149,7 @@ def test_ttl_accepts_numpy_and_pandas_values(db, users, ttl):
     for each in users.values():
         assert (
             timedelta(minutes=59)
-            < each.expires - datetime.now(timezone.utc)
+            < each.expires - datetime.now(UTC)
             <= timedelta(hours=1, seconds=1)
         )
     for wrong in (timedelta(0), timedelta(-1), "1h", numpy.bool_(True)):

@@ -1,10 +1,8 @@
 """migrate_types converts a collection atomically, and ends its old handles."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass, field
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal
 
 import pytest
@@ -197,7 +195,7 @@ class Part:
 
 
 def test_a_model_supplies_the_paths(db):
-    inner = Part({"eur": Decimal("10.50")}, date(2026, 3, 1), datetime.now(timezone.utc))
+    inner = Part({"eur": Decimal("10.50")}, date(2026, 3, 1), datetime.now(UTC))
     whole = Part({}, parts=[Part({}, parts=[inner])])
     old = db.create_collection("parts", type=Part)
     old.put("a", whole)

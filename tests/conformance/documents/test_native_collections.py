@@ -1,7 +1,5 @@
 """A collection keeps its native types on every backend, and in queues, caches, backups and copies."""
 
-from __future__ import annotations
-
 from datetime import date, datetime
 from decimal import Decimal
 from fractions import Fraction

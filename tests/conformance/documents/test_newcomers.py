@@ -1,7 +1,5 @@
 """The calls that users of other libraries try first work, or fail with a remedy."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 

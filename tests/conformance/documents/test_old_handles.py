@@ -1,7 +1,5 @@
 """Another client's handles, after their collection has lost its name."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

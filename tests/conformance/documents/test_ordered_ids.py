@@ -1,7 +1,5 @@
 """Scans in id order: ranges, limits, and writes before and during a scan."""
 
-from __future__ import annotations
-
 import random
 import threading
 from itertools import islice

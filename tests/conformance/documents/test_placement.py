@@ -1,7 +1,5 @@
 """`shard=False` is part of a collection's definition."""
 
-from __future__ import annotations
-
 import warnings
 
 import pytest

@@ -1,7 +1,5 @@
 """A call with PyMongo's usual arguments works, raises, or warns before it has any effect."""
 
-from __future__ import annotations
-
 import warnings
 from contextlib import nullcontext
 from dataclasses import dataclass

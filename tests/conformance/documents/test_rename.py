@@ -1,7 +1,5 @@
 """rename_collection: everything stays but the name, and no old handle reaches the collection."""
 
-from __future__ import annotations
-
 import threading
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """A scan yields the current state of each document, regardless of readahead."""
 
-from __future__ import annotations
-
 import threading
 
 import pytest

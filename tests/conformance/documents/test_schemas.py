@@ -1,9 +1,7 @@
 """Collections with a schema: validation on every write path, defaults and creation."""
 
-from __future__ import annotations
-
 import math
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from types import MappingProxyType
 
 import pytest
@@ -23,7 +21,7 @@ from velocity import (
     SchemaError,
 )
 
-NOON = datetime(2026, 1, 31, 12, tzinfo=timezone.utc)
+NOON = datetime(2026, 1, 31, 12, tzinfo=UTC)
 SCHEMA = (
     Schema("people")
     .add_field("name", FieldType.STRING, required=True)
@@ -346,7 +344,7 @@ def test_validation_agrees_with_a_model(db, writes):
         )
         try:
             (people.update if merge else people.put)(id, fields)
-        except (SchemaError, velocity.NotFoundError):
+        except SchemaError, velocity.NotFoundError:
             assert wanted is None
         else:
             model[id] = wanted

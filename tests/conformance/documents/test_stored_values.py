@@ -1,10 +1,8 @@
 """Every supported value round-trips through memory and disk; other values are rejected."""
 
-from __future__ import annotations
-
 import functools
 from collections import OrderedDict, namedtuple
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta, timezone
 from decimal import Decimal
 from zoneinfo import ZoneInfo
 
@@ -16,7 +14,7 @@ from support.same import same
 from velocity import SchemaError, UniqueError
 
 NAN = float("nan")
-UTC = timezone.utc
+UTC = UTC
 VALUES = {
     "none": None,
     "true": True,

@@ -1,7 +1,5 @@
 """UsageWarning: at the caller's line, on every route of a call, and with unchanged results."""
 
-from __future__ import annotations
-
 import asyncio
 import warnings
 from contextlib import contextmanager

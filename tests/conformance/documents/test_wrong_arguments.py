@@ -1,8 +1,6 @@
 """An argument of the wrong type raises the documented error, names the argument and changes
 nothing."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.backends import cases

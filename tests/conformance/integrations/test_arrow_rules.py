@@ -1,11 +1,9 @@
 """put_arrow and import_file store the same values. to_arrow and an export give the same types."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from dataclasses import dataclass
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta, timezone
 from decimal import Decimal
 from uuid import UUID
 
@@ -309,7 +307,7 @@ def test_without_pyarrow_zoned_times_keep_their_instant():
 
 @pytest.mark.parametrize("zone", ["UTC+09:00", "Nowhere/Town", "Europe/Oslo"])
 def test_times_that_their_zone_cannot_express_keep_their_instant(db, tmp_path, zone):
-    never = datetime.max.replace(tzinfo=timezone.utc)
+    never = datetime.max.replace(tzinfo=UTC)
     times = pa.array([never, None]).cast(pa.timestamp("us", zone))
     parquet.write_table(table := pa.table({"_id": ["a", "b"], "at": times}), tmp_path / "t.parquet")
     put, imported = db.create_collection("put"), db.create_collection("imported")
@@ -363,7 +361,7 @@ def test_typed_collections_convert_columns_to_their_fields(db, tmp_path):
     put, imported = (db.create_collection(name, type=Order) for name in ("put", "imported"))
     put.put_arrow(table, timezone="UTC")
     imported.import_file(path, id_field="_id", timezone="UTC")
-    at = noon.replace(tzinfo=timezone.utc)
+    at = noon.replace(tzinfo=UTC)
     assert repr(put["a"]) == repr(Order("7", 3, Decimal("19.90"), noon.date(), at))
     assert repr(list(put.values())) == repr(list(imported.values()))
     with pytest.raises(velocity.SchemaError, match="document 'a'"):

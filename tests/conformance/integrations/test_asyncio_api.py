@@ -1,7 +1,5 @@
 """velocity.aio: every method as a coroutine."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

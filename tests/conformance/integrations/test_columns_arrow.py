@@ -1,9 +1,7 @@
 """Arrow tables, streams and data frames of a collection."""
 
-from __future__ import annotations
-
 import math
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 
@@ -11,7 +9,7 @@ import velocity
 
 pytest.importorskip("numpy")
 pyarrow = pytest.importorskip("pyarrow")
-UTC = timezone.utc
+UTC = UTC
 ANN = {
     "name": "Ånn", "age": 30, "height": 1.7, "ok": True, "born": datetime(1990, 5, 6, tzinfo=UTC),
     "raw": b"\x00\xff", "tags": ["a", "b"], "address": {"city": "Oslo", "zip": 150}, "n": 1,

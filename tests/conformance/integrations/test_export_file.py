@@ -1,7 +1,5 @@
 """export_file: the exporter of the command line, called from a program."""
 
-from __future__ import annotations
-
 import json
 import sqlite3
 import subprocess

@@ -1,12 +1,10 @@
 """Queues and locks work after an export without schemas and an import."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys
 import warnings
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal
 from uuid import uuid4
 
@@ -23,7 +21,7 @@ LIBRARIES = {
     "parquet": "pyarrow", "arrow": "pyarrow", "xlsx": "openpyxl", "bson": "bson",
     "yaml": "ruamel.yaml",
 }  # fmt: skip
-TIME = datetime(2026, 1, 2, 3, 4, 5, 6, timezone.utc)
+TIME = datetime(2026, 1, 2, 3, 4, 5, 6, UTC)
 BODIES = ["007", "", None, 1, {"to": "ada", "at": TIME}, {"raw": b"\0"}, [1, 2.0], "x" * 20_000]
 HOUR = 3600
 LOCKS = "velocity_locks"

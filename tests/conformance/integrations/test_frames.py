@@ -1,7 +1,5 @@
 """DataFrames hold any documents, and put_arrow loses no row silently."""
 
-from __future__ import annotations
-
 import pickle
 import warnings
 from dataclasses import dataclass

@@ -1,8 +1,6 @@
 """Decimals, dates and naive datetimes in NumPy arrays, Arrow tables and DataFrames."""
 
-from __future__ import annotations
-
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal, localcontext
 
 import pytest
@@ -72,7 +70,7 @@ def test_the_core_agrees_with_python_and_values_return_equal(data, leaves, is_ne
     [
         ([Decimal("1E+60"), Decimal("1E-20")], "need 81 digits"),
         ([Decimal("1.5"), 1.5], "Decimal and float"),
-        ([[NAIVE], [NAIVE.replace(tzinfo=timezone.utc)]], "datetime and naive datetime"),
+        ([[NAIVE], [NAIVE.replace(tzinfo=UTC)]], "datetime and naive datetime"),
         ([DAY, 3], "date and int"),
         ([DAY, Decimal(1)], "Decimal and date"),
     ],
@@ -101,4 +99,4 @@ def test_put_arrow_applies_a_time_zone_and_takes_dates_as_ids(db):
     items = filled(db, [])
     table = pa.table({"day": pa.array([DAY], pa.date64()), "at": [NAIVE]})
     items.put_arrow(table, "day", timezone="UTC")
-    assert items["1969-03-01"].fields == {"day": DAY, "at": NAIVE.replace(tzinfo=timezone.utc)}
+    assert items["1969-03-01"].fields == {"day": DAY, "at": NAIVE.replace(tzinfo=UTC)}

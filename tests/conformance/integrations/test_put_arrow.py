@@ -1,7 +1,5 @@
 """put_arrow: rows of tables become the documents that put would store."""
 
-from __future__ import annotations
-
 import datetime as dt
 import subprocess
 import sys
@@ -19,7 +17,7 @@ from support.waiting import DEADLINE
 
 pa = pytest.importorskip("pyarrow")
 
-UTC = dt.timezone.utc
+UTC = dt.UTC
 TIMES = st.datetimes(dt.datetime(1900, 1, 1), dt.datetime(2200, 1, 1), timezones=st.just(UTC))
 COLUMNS = {
     "int": (pa.int64(), st.integers(-(1 << 63), (1 << 63) - 1)),

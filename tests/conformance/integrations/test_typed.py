@@ -1,10 +1,8 @@
 """Typed collections store and return instances of the application's classes."""
 
-from __future__ import annotations
-
 import enum
 from dataclasses import dataclass, field
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal
 from typing import TypedDict
 from uuid import UUID
@@ -14,7 +12,7 @@ import pytest
 import velocity
 from support.waiting import run_async
 
-AT = datetime(2024, 2, 29, 12, tzinfo=timezone.utc)
+AT = datetime(2024, 2, 29, 12, tzinfo=UTC)
 
 
 class Level(enum.Enum):

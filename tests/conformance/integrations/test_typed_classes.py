@@ -1,9 +1,7 @@
 """Typed collections with nested classes: which class a stored object is read as."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
-from datetime import time, timezone
+from datetime import UTC, time
 from typing import Any, Literal, NamedTuple, Optional
 
 import pytest
@@ -196,7 +194,7 @@ def test_a_time_of_day_is_read_with_a_fraction_of_any_length(db):
     times = {
         "07:30:00.5": time(7, 30, 0, 500000),
         "07:30:00.123456789": time(7, 30, 0, 123456),
-        "07:30:00.25Z": time(7, 30, 0, 250000, timezone.utc),
+        "07:30:00.25Z": time(7, 30, 0, 250000, UTC),
     }
     db["c"].put_many((text, {"at": text}) for text in times)
     alarms = db.collection("c", type=Alarm)

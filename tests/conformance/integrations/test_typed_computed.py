@@ -1,7 +1,5 @@
 """Typed updates store the new values of pydantic's computed fields, in the same write."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from decimal import Decimal
 from functools import cached_property

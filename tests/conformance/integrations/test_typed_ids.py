@@ -1,7 +1,5 @@
 """The id field and the version field of a typed collection."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TypedDict
 from uuid import UUID

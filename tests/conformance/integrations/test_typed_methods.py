@@ -1,7 +1,5 @@
 """Typed collections have the methods of a collection, with the same atomicity."""
 
-from __future__ import annotations
-
 import pickle
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field

@@ -2,7 +2,7 @@
 
 import dataclasses
 from concurrent.futures import ThreadPoolExecutor
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal, localcontext
 from functools import partial
 from typing import Annotated
@@ -210,7 +210,7 @@ def test_schema_types_and_defaults(db):
     sales.evolve(schema.add_field("fees", "array", default=PRICES))
     assert repr(sales["a"].values()) == repr([NOON, Decimal("0.00"), DAY, PRICES])
     assert db.create_collection("sales", schema, if_not_exists=True).schema == schema
-    for invalid in ({"price": "many"}, {"day": NOON}, {"at": NOON.replace(tzinfo=timezone.utc)}):
+    for invalid in ({"price": "many"}, {"day": NOON}, {"at": NOON.replace(tzinfo=UTC)}):
         with pytest.raises(SchemaError):
             sales.put("b", invalid)
 

@@ -1,9 +1,7 @@
 """Queries warn if the stored documents disagree with the model."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
-from datetime import datetime, time, timedelta, timezone
+from datetime import UTC, datetime, time, timedelta, timezone
 from typing import Annotated
 from uuid import UUID, uuid4
 
@@ -128,7 +126,7 @@ def test_fill_defaults_keeps_concurrent_writes(db):
 
 def test_times_that_are_compared_as_strings(db):
     events = db.create_collection("c", type=Event)
-    noon = datetime(2026, 3, 1, 12, tzinfo=timezone.utc)
+    noon = datetime(2026, 3, 1, 12, tzinfo=UTC)
     east = noon.astimezone(timezone(timedelta(hours=2)))
     assert events.count({"text": {"$lte": east}}) == 0  # an empty sample decides nothing
     events.add(Event(text=noon, clock=noon.timetz()))

@@ -1,12 +1,10 @@
 """No write through a typed handle silently erases values or makes a document unreadable."""
 
-from __future__ import annotations
-
 import copy
 import dataclasses
 import pickle
 from concurrent.futures import ThreadPoolExecutor
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from typing import TypedDict
 
 import pytest
@@ -254,7 +252,7 @@ def test_current_date_needs_a_time_zone(db):
         day: date = date(2026, 1, 1)
         local: pydantic.NaiveDatetime | None = None
         naive: datetime = datetime(2026, 1, 1)
-        aware: datetime = datetime(2020, 1, 1, tzinfo=timezone.utc)
+        aware: datetime = datetime(2020, 1, 1, tzinfo=UTC)
 
     times = db.create_collection("c", type=Times)
     times.put("a", Times())

@@ -1,9 +1,7 @@
 """The checks behind warnings use the collection that has a name now, and never fail a call."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal
 
 import pytest
@@ -17,7 +15,7 @@ pytestmark = pytest.mark.needs(
 )
 
 DUE = {"due": date(2026, 3, 1)}
-AWARE = {"due": datetime(2026, 3, 1, tzinfo=timezone.utc)}
+AWARE = {"due": datetime(2026, 3, 1, tzinfo=UTC)}
 
 
 def migrate(db):

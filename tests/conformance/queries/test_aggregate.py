@@ -1,17 +1,15 @@
 """Aggregation on stored documents: the result of each stage, and the errors with their location."""
 
-from __future__ import annotations
-
 import math
 import struct
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
 
 from support.waiting import eventually, run_async
 from velocity import DatabaseClosedError, NotFoundError, QueryError
 
-WHEN = datetime(2026, 3, 5, 13, 45, 30, 250000, tzinfo=timezone.utc)
+WHEN = datetime(2026, 3, 5, 13, 45, 30, 250000, tzinfo=UTC)
 JOBS = {
     "j1": {"state": "waiting", "priority": 3, "tags": ["a", "b"], "owner": {"name": "Ada"}},
     "j2": {"state": "running", "priority": 1.5, "tags": [], "at": WHEN},
@@ -280,15 +278,15 @@ EXPRESSIONS = {
     "date on null": ({"$dateToString": {"date": "$nope", "onNull": "-"}}, "-"),
     "day": (
         {"$dateTrunc": {"date": "$t", "unit": "day"}},
-        datetime(2026, 3, 5, tzinfo=timezone.utc),
+        datetime(2026, 3, 5, tzinfo=UTC),
     ),
     "week": (
         {"$dateTrunc": {"date": "$t", "unit": "week"}},
-        datetime(2026, 3, 1, tzinfo=timezone.utc),
+        datetime(2026, 3, 1, tzinfo=UTC),
     ),
     "quarter": (
         {"$dateTrunc": {"date": "$t", "unit": "quarter"}},
-        datetime(2026, 1, 1, tzinfo=timezone.utc),
+        datetime(2026, 1, 1, tzinfo=UTC),
     ),
     "minute": (
         {"$dateTrunc": {"date": "$t", "unit": "minute"}},
@@ -529,7 +527,7 @@ def test_projection_of_a_subfield_of_the_group_id(users):
 
 
 def test_excessive_nesting_and_out_of_range_dates_are_rejected(users):
-    users.put("u", {"n": 1, "t": datetime.min.replace(tzinfo=timezone.utc)})
+    users.put("u", {"n": 1, "t": datetime.min.replace(tzinfo=UTC)})
     expression = "$n"
     for _ in range(2000):
         expression = {"$abs": expression}

@@ -1,7 +1,5 @@
 """Without a filter or a sort, queries and dataframes return the documents in id order."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass
 

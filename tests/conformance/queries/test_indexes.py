@@ -1,7 +1,5 @@
 """create_index, drop_index and indexes: definitions, errors and unique constraints."""
 
-from __future__ import annotations
-
 import threading
 
 import pytest

@@ -1,7 +1,7 @@
 """$lookup with `let`: equalities in $expr select the foreign documents, with the same results."""
 
 import random
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 
@@ -10,7 +10,7 @@ from velocity.py.language.aggregate import stages
 
 VALUES = [
     *(None, 0, 1, 1.0, 2, True, "1", "a", b"a", float("nan")),
-    *(datetime(2020, 1, 1, tzinfo=timezone.utc), [], [1], [1, 2], [None], [[1]]),
+    *(datetime(2020, 1, 1, tzinfo=UTC), [], [1], [1, 2], [None], [[1]]),
     *({}, {"x": 1}, {"x": None}, {"x": [1]}, [{"x": 1}], {"0": 1}),
 ]
 CONDITIONS = [

@@ -1,6 +1,6 @@
 """Filters, updates and pipelines on decimals, dates and naive datetimes."""
 
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal as D
 
 import pytest
@@ -15,7 +15,7 @@ pytestmark = [
 ]
 
 DAY, MIDNIGHT, NOON = date(2026, 3, 1), datetime(2026, 3, 1), datetime(2026, 3, 1, 12)
-AWARE = MIDNIGHT.replace(tzinfo=timezone.utc)
+AWARE = MIDNIGHT.replace(tzinfo=UTC)
 ASCENDING = {
     "debt": D("-0.10"), "two": D("2.00"), "float": 19.99, "price": D("19.99"), "int": 20,
     "text": "19.99", "aware": AWARE, "day": DAY, "noon": NOON,

@@ -1,9 +1,7 @@
 """Queries warn of operands and joins that cannot give the intended result."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal
 
 import pytest
@@ -11,7 +9,7 @@ import pytest
 from support.waiting import run_async
 from velocity import QueryError, UsageWarning
 
-NAIVE, AWARE = datetime(2026, 3, 1), datetime(2026, 3, 1, tzinfo=timezone.utc)
+NAIVE, AWARE = datetime(2026, 3, 1), datetime(2026, 3, 1, tzinfo=UTC)
 SALE = {"local": NAIVE, "at": AWARE, "lines": [{"net": Decimal("19.99")}], "weight": 0.1}
 RIGHT = {"local": date(2026, 3, 1), "at": AWARE, "lines.net": {"$gt": 19.5}, "weight": 0.1}
 WRONG = [

@@ -1,7 +1,5 @@
 """Pagination: without concurrent writes, no document is skipped or repeated."""
 
-from __future__ import annotations
-
 import pytest
 
 

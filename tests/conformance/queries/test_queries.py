@@ -1,9 +1,7 @@
 """find, find_one and count: results with and without indexes, ids, and invalid arguments."""
 
-from __future__ import annotations
-
 import re
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 
@@ -121,7 +119,7 @@ def test_unstorable_filter_value_is_rejected(jobs):
             with pytest.raises(QueryError):
                 jobs.find_one({"n": value})
         assert jobs.find_one({"n": "x" * 5000}) is None
-        assert jobs.find_one({"n": datetime(2020, 1, 1, tzinfo=timezone.utc)}) is None
+        assert jobs.find_one({"n": datetime(2020, 1, 1, tzinfo=UTC)}) is None
 
 
 # --- results

@@ -1,7 +1,5 @@
 """collection.search in each storage mode: matching, ranking and highlights."""
 
-from __future__ import annotations
-
 import unicodedata
 
 import pytest

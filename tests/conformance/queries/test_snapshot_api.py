@@ -1,7 +1,5 @@
 """`db.snapshot()` behaves the same on every backend that has it."""
 
-from __future__ import annotations
-
 import pickle
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Batches and bulk writes are atomic, and later operations see earlier ones."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.store import contents

@@ -1,10 +1,8 @@
 """Compare-and-swap: every condition. A mismatch is a result, not an exception."""
 
-from __future__ import annotations
-
 import copy
 import pickle
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
 
@@ -101,7 +99,7 @@ def test_every_expected_field_must_match(jobs):
 
 
 NAN = float("nan")
-WHEN = datetime(2024, 1, 1, 12, tzinfo=timezone.utc)
+WHEN = datetime(2024, 1, 1, 12, tzinfo=UTC)
 THERE = WHEN.astimezone(timezone(timedelta(hours=3)))
 EQUAL = [
     (1, 1.0, True),

@@ -1,7 +1,5 @@
 """find_one_and_update, update_where and delete_where: writes, results and errors."""
 
-from __future__ import annotations
-
 import threading
 
 import pytest

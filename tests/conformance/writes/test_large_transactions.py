@@ -1,7 +1,5 @@
 """Queries among many buffered writes give the results of testing each, without that work."""
 
-from __future__ import annotations
-
 from itertools import islice
 
 import pytest

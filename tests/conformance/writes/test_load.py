@@ -1,7 +1,5 @@
 """Backend.load stores the documents of another database with their versions and times."""
 
-from __future__ import annotations
-
 import time
 from datetime import datetime, timedelta, timezone
 

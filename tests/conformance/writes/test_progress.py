@@ -1,7 +1,5 @@
 """Calls that read and then write finish correctly beside writers of the same documents."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.threads import repeating, run_threads

@@ -1,7 +1,5 @@
 """A transaction's query conflicts with exactly those writes that change its result."""
 
-from __future__ import annotations
-
 import itertools
 import time
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """run_transaction repeats a function that has only read on a snapshot."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.queues import HOUR

@@ -1,7 +1,5 @@
 """`fields` of the calls that return one document."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import pytest

@@ -1,7 +1,5 @@
 """A revision identifies one state of a document, also across its deletion and creation."""
 
-from __future__ import annotations
-
 import copy
 import json
 import pickle

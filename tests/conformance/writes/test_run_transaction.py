@@ -1,7 +1,5 @@
 """run_transaction: a function and its commit are retried after a conflict."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import timedelta
 

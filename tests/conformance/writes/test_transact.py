@@ -1,7 +1,5 @@
 """transact: compare, then run one of two branches, atomically."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.store import contents

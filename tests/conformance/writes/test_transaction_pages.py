@@ -1,7 +1,5 @@
 """A transaction's `find` with a limit, after writes of its own."""
 
-from __future__ import annotations
-
 import random
 import tracemalloc
 

@@ -1,7 +1,5 @@
 """Transactions read their own writes, commit atomically and are serializable."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta, timezone
 
 import pytest

@@ -1,7 +1,5 @@
 """Update operators on stored documents."""
 
-from __future__ import annotations
-
 import re
 from functools import partial
 from itertools import product

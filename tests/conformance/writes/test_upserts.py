@@ -1,7 +1,5 @@
 """find_one_and_update with upsert: what is inserted, atomically with the search."""
 
-from __future__ import annotations
-
 import re
 import threading
 

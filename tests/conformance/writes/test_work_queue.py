@@ -4,12 +4,10 @@ A lease that must last is HOUR long, and one that must end is BRIEF and is not r
 depends on the machine's speed.
 """
 
-from __future__ import annotations
-
 import gc
 import select
 from concurrent.futures import ThreadPoolExecutor
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -43,7 +41,7 @@ def test_jobs_are_claimed_by_priority_and_then_in_order(store):
 
 
 def test_a_job_has_what_was_put(queue):
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     values = [None, b"\0\xff", "é" * 300, {"a": [1, {"b": now}], "": 2.5}, b"x" * 300_000]
     for body in values:
         id = queue.put(body, topic="tö\0pic", priority=-(2**63))
@@ -67,14 +65,14 @@ def test_an_id_deduplicates_until_its_job_is_gone(queue):
 
 
 def test_a_delayed_job_is_ready_only_when_it_is_due(queue):
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     queue.put("later", delay=timedelta(hours=1), priority=9)
     queue.put("also later", at=now + timedelta(hours=1), id="at")
     queue.put("past", at=0)
     assert bodies(queue) == ["past"] and queue.get("at").due == now + timedelta(hours=1)
-    at = datetime.now(timezone.utc) + timedelta(seconds=0.2)
+    at = datetime.now(UTC) + timedelta(seconds=0.2)
     queue.put_many(["first", "second"], at=at)
-    assert queue.claim(wait=DEADLINE).body == "first" and datetime.now(timezone.utc) >= at
+    assert queue.claim(wait=DEADLINE).body == "first" and datetime.now(UTC) >= at
     assert bodies(queue) == ["second"] and counted(queue) == {"delayed": 2, "held": 3}
 
 
@@ -306,7 +304,7 @@ def test_cancel_purge_and_age(db, queue):
     queue.put_many([1, 2], topic="b", priority=3)
     delayed, job = queue.put("later", topic="b", delay=HOUR), queue.claim("h")
     due = queue.get(oldest).due
-    least = (datetime.now(timezone.utc) - due).total_seconds() - 0.002
+    least = (datetime.now(UTC) - due).total_seconds() - 0.002
     assert least <= queue.oldest_age() < DEADLINE and queue.oldest_age("h") == 0
     assert not queue.cancel(held) and queue.cancel(oldest) and not queue.cancel(oldest)
     assert queue.purge("a") == 0 and queue.purge() == 3 and queue.get(delayed) is None

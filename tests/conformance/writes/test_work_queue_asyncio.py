@@ -1,7 +1,5 @@
 """The job queue and the lock with asyncio, on every backend."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Order and concurrency per key."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest

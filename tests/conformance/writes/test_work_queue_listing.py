@@ -1,7 +1,5 @@
 """Queue.list and Queue.topics, on every backend."""
 
-from __future__ import annotations
-
 import random
 import time
 from collections import Counter

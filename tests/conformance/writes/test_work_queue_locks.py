@@ -1,7 +1,5 @@
 """Locks, on every backend."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest

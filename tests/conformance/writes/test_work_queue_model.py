@@ -3,8 +3,6 @@
 tests/queues/test_kills.py does the same with processes and signals.
 """
 
-from __future__ import annotations
-
 import itertools
 import random
 from collections import Counter

@@ -1,7 +1,5 @@
 """The rules that are stored with a queue: settings, pauses, replacements and cancellations."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 

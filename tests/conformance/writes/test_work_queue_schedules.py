@@ -1,9 +1,7 @@
 """Recurring jobs. Instead of waiting, most tests move a schedule into the past."""
 
-from __future__ import annotations
-
 import threading
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -34,7 +32,7 @@ def rewind(queue, name, hours, microseconds=0):
 def occur(queue):
     """Let an occurrence of the hourly schedule pass, at a time that no earlier one had."""
     rewind(queue, "a", 1, microseconds=1)
-    soon = datetime.now(timezone.utc) + timedelta(minutes=1)
+    soon = datetime.now(UTC) + timedelta(minutes=1)
     eventually(lambda: queue.claim("unused") is None and due(queue) > soon)
 
 
@@ -299,7 +297,7 @@ def test_an_invalid_definition_leaves_the_stored_one(queue):
 
 
 def test_only_a_changed_schedule_is_written(queue):
-    times = datetime.now(ZoneInfo("Asia/Tokyo")), datetime.now(timezone.utc)
+    times = datetime.now(ZoneInfo("Asia/Tokyo")), datetime.now(UTC)
     for version, value in enumerate([1, True, (1, 2), float("nan"), *times], 1):
         for _ in range(2):
             queue.schedule("a", {"z": value, "a": None}, every=HOUR, key="k")

@@ -1,7 +1,5 @@
 """Queues whose bodies are instances of a model."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import date
 from decimal import Decimal

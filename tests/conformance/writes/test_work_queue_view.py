@@ -1,7 +1,5 @@
 """`queue.jobs` behaves like a collection that has only the jobs."""
 
-from __future__ import annotations
-
 import json
 import time
 

@@ -1,7 +1,5 @@
 """Queue.work and AsyncQueue.work, on every backend."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import inspect

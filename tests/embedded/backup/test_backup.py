@@ -1,7 +1,5 @@
 """A backup is a consistent snapshot of a database, and a restore recovers all of it."""
 
-from __future__ import annotations
-
 import os
 import sqlite3
 import subprocess

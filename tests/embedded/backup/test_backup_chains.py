@@ -1,7 +1,5 @@
 """Random histories: every chain of backups restores to the state at its time."""
 
-from __future__ import annotations
-
 import random
 import shutil
 

@@ -1,7 +1,5 @@
 """An incremental backup is only based on a backup of the directory's own history."""
 
-from __future__ import annotations
-
 import shutil
 import threading
 

@@ -1,7 +1,5 @@
 """Copying a file-level backup over a newer database gives the backup's documents, or open fails."""
 
-from __future__ import annotations
-
 import shutil
 
 import pytest

@@ -1,7 +1,5 @@
 """Writing, verifying and restoring report a chain of backups that is broken."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A change stream does not resume in a restored database with a number of the original."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

@@ -1,7 +1,5 @@
 """Resuming a change stream: across restarts, after compaction, and after falling behind."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A caught KeyboardInterrupt loses no change, wherever it interrupts a change stream."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

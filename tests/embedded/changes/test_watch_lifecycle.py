@@ -1,7 +1,5 @@
 """Change streams of the embedded engine across forks, signals, exit and background expiry."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """Change history is retained by size and age, and for open streams."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 
 import pytest

@@ -1,7 +1,5 @@
 """Settings: accepted forms, and errors that name the setting, its value and the valid values."""
 
-from __future__ import annotations
-
 import pickle
 
 import pytest

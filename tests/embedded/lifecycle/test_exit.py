@@ -1,7 +1,5 @@
 """A process with open databases exits without hanging and without spurious tracebacks."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

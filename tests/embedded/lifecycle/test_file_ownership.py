@@ -1,7 +1,5 @@
 """Files created by another user, such as root, stay usable by the directory's owner."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

@@ -1,7 +1,5 @@
 """A read-only process sees every write of the owner, in each storage mode."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

@@ -1,7 +1,5 @@
 """A read-only process with a small cache evicts its tables and indexes, and stays correct."""
 
-from __future__ import annotations
-
 import inspect
 import zlib
 

@@ -1,8 +1,6 @@
 """A read-only process that has a backlog: refresh() is complete, and the catalog stays in step with the documents.
 Corruption is reported, and nothing else is."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

@@ -1,7 +1,5 @@
 """A handle from an earlier run of a notebook cell keeps a directory open. Errors point to it."""
 
-from __future__ import annotations
-
 import gc
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A forked child holds none of its parent's data files."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 import signal

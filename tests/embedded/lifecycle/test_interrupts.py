@@ -1,7 +1,5 @@
 """Signal handlers that raise, close the database or start another change during a call."""
 
-from __future__ import annotations
-
 import gc
 import signal
 import threading

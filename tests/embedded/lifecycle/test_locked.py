@@ -1,7 +1,5 @@
 """Errors for a data directory that is locked or invalid, and waiting for the lock."""
 
-from __future__ import annotations
-
 import copy
 import fcntl
 import os

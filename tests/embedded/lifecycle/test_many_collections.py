@@ -1,7 +1,5 @@
 """The cost of creating a collection does not depend on the number of collections."""
 
-from __future__ import annotations
-
 import random
 import shutil
 

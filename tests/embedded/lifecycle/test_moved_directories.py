@@ -1,7 +1,5 @@
 """A directory that is removed, renamed, emptied or replaced while a database is open in it."""
 
-from __future__ import annotations
-
 import errno
 import logging
 import os

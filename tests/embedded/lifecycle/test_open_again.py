@@ -1,7 +1,5 @@
 """Opening a directory twice in one process returns another handle to the same database."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import logging

@@ -1,7 +1,5 @@
 """Opening and closing: storage modes, closed handles, and switching a directory between modes."""
 
-from __future__ import annotations
-
 import gc
 import itertools
 import os

@@ -1,7 +1,5 @@
 """A log with hundreds of segments works under a low limit on open files."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -1,7 +1,5 @@
 """One owner per directory: second openers, forks, and directories that cannot be a database."""
 
-from __future__ import annotations
-
 import errno
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Paths as arguments of open, verify and Config.from_file."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

@@ -3,8 +3,6 @@
 They include web servers, reloaders, task queues and notebooks.
 """
 
-from __future__ import annotations
-
 import http.client
 import json
 import multiprocessing
@@ -117,7 +115,7 @@ def serving(tmp_path, *command):
         try:
             with urllib.request.urlopen(f"http://127.0.0.1:{port}/", timeout=30) as answer:
                 return json.load(answer)
-        except (OSError, http.client.HTTPException):  # a reloader may stop it mid-response
+        except OSError, http.client.HTTPException:  # a reloader may stop it mid-response
             assert server.poll() is None, log.read_text()
             return None
 

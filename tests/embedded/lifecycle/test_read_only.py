@@ -3,8 +3,6 @@
 test_following.py covers reading while an owner is running.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

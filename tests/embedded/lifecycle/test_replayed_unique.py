@@ -1,7 +1,5 @@
 """Writes and indexes that were committed are never rejected for uniqueness afterwards."""
 
-from __future__ import annotations
-
 import random
 import signal
 import time

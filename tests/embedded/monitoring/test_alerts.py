@@ -1,13 +1,11 @@
 """Alerts: warnings of upcoming failures in health(), the log output and the metrics."""
 
-from __future__ import annotations
-
 import logging
 import os
 import shutil
 import subprocess
 import time
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 
 import pytest
@@ -129,7 +127,7 @@ def test_expiring_certificate_raises_an_alert(tmp_path):
         assert "certificate" not in db.health().checks
         with velocity.serve(db, "127.0.0.1:0", tls=tls):
             health = db.health()
-    end = datetime.now(timezone.utc) + timedelta(days=5)
+    end = datetime.now(UTC) + timedelta(days=5)
     assert abs(certificate_end(cert) - end) < timedelta(hours=1)
     assert health.ok and health.checks["certificate"].startswith(
         f"warning: {cert} expires on {end:%Y-%m-%d}"
@@ -149,7 +147,7 @@ def test_long_lived_and_unreadable_certificates(tmp_path):
     assert [certificate_end(tmp_path / name) for name in ("none.pem", "cut.pem", "absent")] == [
         None
     ] * 3
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     assert alerts.certificate_alert([os.path.join(CERTIFICATES, "node.pem")], now) is None
 
 

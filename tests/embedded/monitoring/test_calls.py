@@ -1,7 +1,5 @@
 """Call statistics and the slow query log."""
 
-from __future__ import annotations
-
 import logging
 
 import pytest

@@ -1,7 +1,5 @@
 """db.metrics(): a collector for registries of prometheus-client."""
 
-from __future__ import annotations
-
 import gc
 import re
 import sys

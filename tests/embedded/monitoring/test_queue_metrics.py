@@ -1,7 +1,5 @@
 """The metrics of job queues, on each kind of handle and next to failures."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

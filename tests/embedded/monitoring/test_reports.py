@@ -1,7 +1,5 @@
 """Events that an operator needs to know about are sent to the "velocity" logger."""
 
-from __future__ import annotations
-
 import logging
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The operator's calls: stats, health, verify, flush and compact."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

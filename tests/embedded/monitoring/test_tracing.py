@@ -1,7 +1,5 @@
 """Config(tracing=True) creates an OpenTelemetry span for each call."""
 
-from __future__ import annotations
-
 import sys
 from contextlib import ExitStack
 

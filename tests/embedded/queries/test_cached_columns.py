@@ -3,9 +3,7 @@
 tests/property/test_column_cache.py checks that cached columns match the documents.
 """
 
-from __future__ import annotations
-
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 
@@ -71,9 +69,7 @@ def test_an_expired_document_has_no_row():
             users.insert(f"short{turn}", {"n": -1}, ttl=0.01)
             doc = users.get(f"short{turn}")
             # Busy-wait, because the reaper also wakes at that instant.
-            for _ in repeat_until(
-                lambda doc=doc: doc is None or datetime.now(timezone.utc) > doc.expires
-            ):
+            for _ in repeat_until(lambda doc=doc: doc is None or datetime.now(UTC) > doc.expires):
                 pass
             assert users._columns(["n"])[0].count == COUNT
         assert cached(db) > COUNT * 9

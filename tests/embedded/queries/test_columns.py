@@ -1,8 +1,6 @@
 """Columns as numpy arrays: types, nulls, paths, filters, documents on disk."""
 
-from __future__ import annotations
-
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
 
@@ -11,7 +9,7 @@ from support.backends import engine_collection
 from velocity.py.embedded.queries import SMALL_COLLECTION
 
 numpy = pytest.importorskip("numpy")
-UTC = timezone.utc
+UTC = UTC
 # Values of one kind, and the dtype of their column.
 KINDS = {
     "small ints": ([1, -16, 111, 0], "int64"),

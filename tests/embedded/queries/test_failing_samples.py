@@ -1,7 +1,5 @@
 """A query by id succeeds on storage that cannot supply the sample for its warnings."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import date
 

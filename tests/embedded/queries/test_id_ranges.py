@@ -1,7 +1,5 @@
 """Queries that combine a range of ids, or a sort by id, with conditions on fields."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.waiting import eventually

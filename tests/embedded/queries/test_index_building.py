@@ -3,8 +3,6 @@
 The build is paused while it reads a document from disk.
 """
 
-from __future__ import annotations
-
 import threading
 
 import pytest

@@ -1,8 +1,6 @@
 """Index entries after each kind of write, and the limits and memory use of indexes."""
 
-from __future__ import annotations
-
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 
@@ -108,7 +106,7 @@ def test_every_kind_of_write_updates_the_index(db, jobs):
 
 def test_order_across_types_and_ranges(jobs):
     values = [None, -1.5, 2, 2**53 + 1, "", "a", "b", {"x": 1}, [], b"", False, True,
-              datetime(2024, 1, 1, tzinfo=timezone.utc)]  # fmt: skip
+              datetime(2024, 1, 1, tzinfo=UTC)]  # fmt: skip
     for i, value in enumerate(values):
         jobs.put(f"d{i:02}", {"v": value})
     jobs.put("none", {})

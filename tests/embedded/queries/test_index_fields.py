@@ -1,7 +1,5 @@
 """A write skips indexes whose fields did not change. It must never skip an affected one."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

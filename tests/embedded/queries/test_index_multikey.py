@@ -1,7 +1,5 @@
 """Multikey indexes: plans for scalar values stay valid until a document has a list."""
 
-from __future__ import annotations
-
 import errno
 import random
 

@@ -1,7 +1,5 @@
 """Index builds that read the log, while writers change the documents that are pending."""
 
-from __future__ import annotations
-
 import random
 import signal
 import threading

@@ -1,7 +1,5 @@
 """Full scans of collections that exceed the cache, which read the log in its order."""
 
-from __future__ import annotations
-
 import os
 import random
 from contextlib import contextmanager

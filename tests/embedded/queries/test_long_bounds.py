@@ -1,7 +1,5 @@
 """Query bounds around and beyond the longest key, in trees that are not in memory."""
 
-from __future__ import annotations
-
 import operator
 
 import pytest

@@ -1,7 +1,5 @@
 """The stack that a pipeline needs does not grow with its length."""
 
-from __future__ import annotations
-
 import threading
 
 import velocity

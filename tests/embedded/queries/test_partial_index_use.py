@@ -1,7 +1,7 @@
 """A partial index serves the queries that imply its filter, and no others."""
 
 import random
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 
@@ -11,7 +11,7 @@ from velocity._core.filter import Filter
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.language.expressions.sort import sort_key
 
-TIME = datetime(2020, 1, 1, tzinfo=timezone.utc)
+TIME = datetime(2020, 1, 1, tzinfo=UTC)
 VALUES = [None, 0, 1, 1.0, 2, 2.5, 3, True, "", "a", "b", b"a", TIME, float("nan")]
 TYPES = ["number", "int", "double", "string", "bool", "null", "array", "object", ["int", "string"]]
 PATHS = ["a", "a", "a", "a.b", "a.0"]

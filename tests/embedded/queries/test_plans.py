@@ -1,7 +1,5 @@
 """The query planner: plans as explain() reports them, and the plan cache."""
 
-from __future__ import annotations
-
 from collections import Counter
 from itertools import permutations
 

@@ -1,9 +1,7 @@
 """PreparedClaim: a find_one_and_update that is prepared once and run repeatedly."""
 
-from __future__ import annotations
-
 import threading
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -43,10 +41,10 @@ def claim_of(jobs, wanted=None, **more):
 def test_claims_in_order_until_none_is_left(jobs):
     claim = claim_of(jobs, note=[1, {"a": None}])
     for n in sorted(range(60), key=lambda n: (-(n % 5), n)):
-        before = datetime.now(timezone.utc) - timedelta(microseconds=1)
+        before = datetime.now(UTC) - timedelta(microseconds=1)
         document = claim.take((f"w{n}",))
         since = document["since"]
-        assert before <= since <= datetime.now(timezone.utc)
+        assert before <= since <= datetime.now(UTC)
         assert document.fields == {
             "state": "running", "pool": n % 3, "priority": n % 5, "n": n, "note": [1, {"a": None}],
             "worker": f"w{n}", "since": since, "seen": since,

@@ -1,7 +1,5 @@
 """Queries that are paused between reading an index and its documents, while others write."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.held import Held

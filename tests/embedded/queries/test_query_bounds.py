@@ -1,7 +1,5 @@
 """The index ranges that the planner derives from a filter never lose or add a document."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

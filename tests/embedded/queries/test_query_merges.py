@@ -1,7 +1,5 @@
 """Merging several ranges of one index in sort order: plans, results, and when it is not used."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

@@ -1,7 +1,5 @@
 """The work of queries: Python calls, documents examined, bytes held, and ending beside inserts."""
 
-from __future__ import annotations
-
 import re
 import sys
 import tracemalloc

@@ -3,8 +3,6 @@
 The index is generated from a seed. If apt-cache has a real one, the queries also run on that.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

@@ -1,7 +1,5 @@
 """Search without its package, and without disk space for its index."""
 
-from __future__ import annotations
-
 import os
 import resource
 import signal

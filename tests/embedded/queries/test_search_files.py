@@ -3,8 +3,6 @@
 It is rebuilt if it is missing, corrupt or too far behind.
 """
 
-from __future__ import annotations
-
 import errno
 import shutil
 

@@ -1,7 +1,5 @@
 """Search in a read-only process starts from the owner's index and applies later writes."""
 
-from __future__ import annotations
-
 import os
 import signal
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Full-text search in Debian's package descriptions, compared with plain Python."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections import Counter

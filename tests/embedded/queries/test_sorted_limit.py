@@ -1,7 +1,5 @@
 """A limit does not make a query read more documents, whichever values the cached plans were made for."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

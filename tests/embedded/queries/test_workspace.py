@@ -4,14 +4,12 @@ Each test reads one directory twice: with a cache that holds everything, and wit
 smaller than the documents, so that joins, sorts and pages use their other methods.
 """
 
-from __future__ import annotations
-
 import contextlib
 import enum
 import os
 import random
 import sys
-from datetime import date, datetime, timedelta, timezone, tzinfo
+from datetime import UTC, date, datetime, timedelta, tzinfo
 from decimal import Decimal
 
 import pytest
@@ -169,7 +167,7 @@ def test_stages_that_read_all_their_input(directory, name):
 
 
 def test_a_sort_keeps_constants_of_any_class(directory):
-    class State(str, enum.Enum):
+    class State(str, enum.Enum):  # noqa: UP042
         OPEN = "open"
 
     class Zone(tzinfo):
@@ -185,7 +183,7 @@ def test_a_sort_keeps_every_type_of_value(tmp_path):
     values = [
         *[-0.0, float("nan"), -(2**63), b"\0\xff", "\U0001f600", [[], {}], {"a": [None, False]}],
         *[Decimal("19.90"), Decimal("-1E+30"), date.min, datetime(2020, 1, 1, 0, 0, 0, 1)],
-        datetime(1969, 12, 31, tzinfo=timezone.utc),
+        datetime(1969, 12, 31, tzinfo=UTC),
     ]
     with velocity.open(tmp_path, native_types=True) as db:
         pairs = ((f"d{n}", {"n": n, "values": values, "text": "x" * 50_000}) for n in range(150))

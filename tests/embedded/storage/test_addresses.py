@@ -1,7 +1,5 @@
 """Documents keep their log addresses across compaction, whatever their sizes and the gaps."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -3,8 +3,6 @@
 All data is readable, memory is bounded, and a scan does not evict the hot set.
 """
 
-from __future__ import annotations
-
 import random
 import threading
 

@@ -1,7 +1,5 @@
 """The cache's hit ratio is better than LRU's and close to S3-FIFO's at the same size in bytes."""
 
-from __future__ import annotations
-
 import pytest
 
 from bench.harness.data import Zipf

@@ -1,9 +1,7 @@
 """After the clock was ahead, stored timestamps remain and later writes get the correct time."""
 
-from __future__ import annotations
-
 import re
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -21,7 +19,7 @@ def clock():
 
 
 def now():
-    return datetime.now(timezone.utc)
+    return datetime.now(UTC)
 
 
 def is_right(document):

@@ -1,7 +1,5 @@
 """`get_many` and `scan` read cold documents in batches."""
 
-from __future__ import annotations
-
 import random
 from itertools import islice
 

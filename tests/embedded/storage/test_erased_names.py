@@ -1,7 +1,5 @@
 """compact() erases the field names that no document has, and everything can still use them."""
 
-from __future__ import annotations
-
 import contextlib
 import errno
 

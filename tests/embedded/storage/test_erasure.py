@@ -1,7 +1,5 @@
 """After compact(), no file has the id or the values of a document that was removed."""
 
-from __future__ import annotations
-
 import errno
 import random
 import sys

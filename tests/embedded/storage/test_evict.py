@@ -1,7 +1,5 @@
 """evict=True makes the database a cache: it evicts the least used documents to accept writes."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

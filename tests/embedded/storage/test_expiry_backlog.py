@@ -1,7 +1,5 @@
 """Expired documents that are not removed yet concern only their own collection."""
 
-from __future__ import annotations
-
 import random
 import threading
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """What still works at max_memory: reopening, indexes after a restart, queues and locks."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import threading

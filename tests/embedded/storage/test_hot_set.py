@@ -1,7 +1,5 @@
 """The hybrid mode saves the keys of its cache, and loads their documents after the next open."""
 
-from __future__ import annotations
-
 import errno
 import random
 import struct

@@ -1,7 +1,5 @@
 """The id tree that ordered scans use: its memory, and how it is built and rebuilt."""
 
-from __future__ import annotations
-
 import errno
 import threading
 from contextlib import suppress

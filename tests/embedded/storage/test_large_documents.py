@@ -1,7 +1,5 @@
 """Documents of several megabytes are read without a copy, but still behave as snapshots."""
 
-from __future__ import annotations
-
 import gc
 import pickle
 import threading

@@ -1,7 +1,5 @@
 """Map keys take bounded memory, and the fields that are added after them work like any other."""
 
-from __future__ import annotations
-
 import threading
 
 import pytest

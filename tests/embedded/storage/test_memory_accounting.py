@@ -1,7 +1,5 @@
 """stats() counts the memory of collections, and dropping or expiry frees it."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.store import contents

@@ -3,8 +3,6 @@
 Reads continue, and deletes free memory.
 """
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

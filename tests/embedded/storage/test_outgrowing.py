@@ -1,7 +1,5 @@
 """In a container, the memory-first mode keeps what fits and reads the rest from disk."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 

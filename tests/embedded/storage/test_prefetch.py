@@ -1,7 +1,5 @@
 """Writes in batches prefetch the table entries of their documents, in the order of the keydir."""
 
-from __future__ import annotations
-
 import random
 import threading
 

@@ -1,7 +1,5 @@
 """Stored documents use no Python objects, and calls leak none."""
 
-from __future__ import annotations
-
 import gc
 import sys
 

@@ -1,7 +1,5 @@
 """Schemas after a failed write, a crash or a reopen."""
 
-from __future__ import annotations
-
 import errno
 
 import pytest

@@ -1,7 +1,5 @@
 """Disk space is reclaimed automatically, so disk usage tracks the live data."""
 
-from __future__ import annotations
-
 import random
 import time
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """No revision is used twice, even if the clock repeats its readings and writes are lost."""
 
-from __future__ import annotations
-
 import shutil
 import time
 

@@ -1,7 +1,5 @@
 """A fast writer cannot outrun compaction, and a slow one writes little to the disk."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import random

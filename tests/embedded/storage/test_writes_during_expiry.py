@@ -1,7 +1,5 @@
 """Writes by filter succeed when matching documents expire or are evicted during the call."""
 
-from __future__ import annotations
-
 import threading
 
 import pytest

@@ -2,7 +2,7 @@
 
 import asyncio
 import sys
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal
 from importlib.util import find_spec
 
@@ -50,7 +50,7 @@ except velocity.VelocityError as error:
 else:
     raise AssertionError
 assert db.put_arrow("users", data=times, timezone="+02:00") == 1 and users["7"].fields == {
-    "seen": datetime(2024, 1, 1, 10, tzinfo=timezone.utc)
+    "seen": datetime(2024, 1, 1, 10, tzinfo=UTC)
 }
 copy = db.create_collection("copy")
 assert (

@@ -13,7 +13,7 @@ async def main():
             assert isinstance(changes, AsyncWatch) and not changes.closed
             try:
                 await asyncio.wait_for(changes.next(), 0.05)
-            except asyncio.TimeoutError:
+            except TimeoutError:
                 pass
             assert await changes.next(timeout=0.01) is None
             waiting = asyncio.create_task(changes.next())

@@ -1,7 +1,7 @@
 """Model changes: fill_defaults, migrate_types, patches, partial instances and memoize(type=)."""
 
 from dataclasses import dataclass
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal
 from importlib.util import find_spec
 
@@ -78,7 +78,7 @@ with velocity.open("data", storage_mode="persistent") as db:
         "lines": [{"net": Decimal("0.10")}],
         "by": {"x": Decimal("0.1")},
         "at": datetime(2026, 3, 1, 12),
-        "utc": datetime(2026, 3, 1, 12, tzinfo=timezone.utc),
+        "utc": datetime(2026, 3, 1, 12, tzinfo=UTC),
         "took": 90,
         "word": "no",
     }

@@ -1,6 +1,6 @@
 """ColonyOS: the process lifecycle, the queue, lists, counts, attributes and removal."""
 
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 from velocity import Config
 from velocity.py.colonyos import (
@@ -115,7 +115,7 @@ db.close_failed(process_id=high, errs=["bad"])
 assert db.get_process_by_id(high).errors == ["bad"] and db.get_process_by_id("none") is None
 
 process = db.get_process_by_id(named)
-soon = datetime.now(timezone.utc) + timedelta(hours=1)
+soon = datetime.now(UTC) + timedelta(hours=1)
 db.set_input(process_id=named, input=[2**70])
 db.set_output(process_id=named, output=[{"a": None}])
 db.set_errors(process_id=named, errs=["e"])
@@ -203,7 +203,7 @@ late = Process.create(
 db.add_process(late)
 db.assign("e1", late)
 assert (
-    db.handle_timeouts(now=datetime.now(timezone.utc) + timedelta(hours=1)) == 1
+    db.handle_timeouts(now=datetime.now(UTC) + timedelta(hours=1)) == 1
     and db.get_process_by_id(late.processid).state == FAILED
 )
 assert late.waiting_time() >= 0 and late.processing_time() >= 0

@@ -1,7 +1,7 @@
 """ColonyOS: logs, file revisions, snapshots, blueprints, retention, the server id and JSON."""
 
 import time
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import velocity
 from velocity import Config, NotFoundError
@@ -318,4 +318,4 @@ try:
     Log.from_json('{"timestamp": "soon"}')
 except velocity.SchemaError as error:
     assert "Log" in str(error) and "timestamp" in str(error)
-assert datetime(1, 1, 1, tzinfo=timezone.utc) == colonyos.ZERO_TIME
+assert datetime(1, 1, 1, tzinfo=UTC) == colonyos.ZERO_TIME

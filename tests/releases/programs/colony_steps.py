@@ -1,6 +1,6 @@
 """ColonyOS: pauses, children, graph layouts, timeouts, manual cron runs and executor names."""
 
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 from velocity import Config
 from velocity.py.colonyos import (
@@ -97,7 +97,7 @@ db.add_process(late)
 assert db.time_out_processes() == []
 assert [
     (each.processid, each.state)
-    for each in db.time_out_processes(now=datetime.now(timezone.utc) + timedelta(hours=2))
+    for each in db.time_out_processes(now=datetime.now(UTC) + timedelta(hours=2))
 ] == [(late.processid, FAILED)]
 
 db.add_cron(
@@ -110,8 +110,8 @@ db.add_cron(
         workflowspec=workflow.to_json(),
     )
 )
-started = db.run_cron(cron_id="c1", now=datetime(2030, 1, 1, tzinfo=timezone.utc))
+started = db.run_cron(cron_id="c1", now=datetime(2030, 1, 1, tzinfo=UTC))
 assert len(started.processids) == 2 and db.get_cron_by_id("c1").nextrun == datetime(
-    2030, 1, 1, 3, tzinfo=timezone.utc
+    2030, 1, 1, 3, tzinfo=UTC
 )
 db.close()

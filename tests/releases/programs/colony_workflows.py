@@ -1,6 +1,6 @@
 """ColonyOS: workflows, generators and cron schedules."""
 
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 from velocity import Config
 from velocity.py.colonyos import (
@@ -196,7 +196,7 @@ db.remove_generator_by_name(colony_name="dev", generator_name="three")
 db.remove_generator_by_id(generator_id="g1")
 db.remove_all_generators_by_colony_name(colony_name="dev")
 
-noon = datetime(2030, 3, 30, 12, tzinfo=timezone.utc)
+noon = datetime(2030, 3, 30, 12, tzinfo=UTC)
 cron = Cron(
     cronid="c1",
     initiatorid="u",
@@ -206,7 +206,7 @@ cron = Cron(
     cronexpression="TZ=Europe/Oslo 0 30 2 * * *",
     workflowspec=text,
 )
-assert cron.next_run(now=noon) == datetime(2030, 4, 1, 0, 30, tzinfo=timezone.utc), cron.next_run(
+assert cron.next_run(now=noon) == datetime(2030, 4, 1, 0, 30, tzinfo=UTC), cron.next_run(
     noon
 )  # the clock skips 02:30 on the 31st
 assert Cron(interval=10).next_run(noon) == noon + timedelta(seconds=10) and cron.has_expired(

@@ -62,7 +62,7 @@ async def collections(db):
     for call in users.column("age"), users.to_arrow(), users.to_pandas(), users.search("x"):
         try:
             await call
-        except (ImportError, velocity.VelocityError):
+        except ImportError, velocity.VelocityError:
             continue
 
 

@@ -1,13 +1,13 @@
 """Every operator of a filter, as count, find, find_one and watch take them."""
 
 import re
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import velocity
 
 db = velocity.open()
 things = db.create_collection("things")
-when = datetime(2024, 5, 1, tzinfo=timezone.utc)
+when = datetime(2024, 5, 1, tzinfo=UTC)
 things.put_many(
     {
         "a": {

@@ -1,6 +1,6 @@
 """Decimals, dates and naive times: stored, compared, summed and declared, embedded and through a server."""
 
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal
 from importlib.util import find_spec
 
@@ -51,7 +51,7 @@ def use(db, name):
     ]
     plain = db.create_collection(f"plain {name}", native_types=False)
     for collection, fields in (
-        (sales, {"at": datetime.now(timezone.utc)}),
+        (sales, {"at": datetime.now(UTC)}),
         (sales, {"net": "much"}),
         (plain, {"net": Decimal(1)}),
     ):

@@ -1,12 +1,12 @@
 """Every stage, accumulator and expression of an aggregation."""
 
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import velocity
 
 db = velocity.open()
 jobs = db.create_collection("jobs")
-when = datetime(2024, 2, 29, 13, 45, 6, tzinfo=timezone.utc)
+when = datetime(2024, 2, 29, 13, 45, 6, tzinfo=UTC)
 jobs.put_many(
     [
         ("a", {"state": "waiting", "p": 3, "tags": ["x", "y"], "owner": "ada", "when": when}),
@@ -136,7 +136,7 @@ expressions = {
     "$strLenCP": ("$state", 7),
     "$split": (["a-b", "-"], ["a", "b"]),
     "$dateToString": ({"date": "$when", "format": "%Y-%m-%d"}, "2024-02-29"),
-    "$dateTrunc": ({"date": "$when", "unit": "month"}, datetime(2024, 2, 1, tzinfo=timezone.utc)),
+    "$dateTrunc": ({"date": "$when", "unit": "month"}, datetime(2024, 2, 1, tzinfo=UTC)),
     "$year": ("$when", 2024),
     "$month": ("$when", 2),
     "$dayOfMonth": ("$when", 29),

@@ -1,6 +1,6 @@
 """Postponed jobs, the slots of a key, and schedules with `overlap=False` and `L`."""
 
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import velocity
 
@@ -11,7 +11,7 @@ with velocity.open("data") as db:
     assert tasks.claim().release(delay=timedelta(days=1))
     info = tasks.get("reminder")
     assert (info.state, info.attempts) == ("delayed", 0)
-    assert info.due > datetime.now(timezone.utc) + timedelta(hours=23)
+    assert info.due > datetime.now(UTC) + timedelta(hours=23)
 
     tasks.put_many(["a", "b", "c"], key="tenant")
     first, second = tasks.claim(), tasks.claim()

@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 import hashlib
 import select
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import velocity
 
@@ -28,7 +28,7 @@ def use(db, name):
     )
     first, second = queue.put_many([{"n": 1}, "two"], topic="mail", ttl=3600)
     assert queue.put(3, id="urgent", priority=9) == "urgent" and queue.put(4, id="urgent") is None
-    later, _ = queue.put(5, delay=3600), queue.put(6, at=datetime(2150, 1, 1, tzinfo=timezone.utc))
+    later, _ = queue.put(5, delay=3600), queue.put(6, at=datetime(2150, 1, 1, tzinfo=UTC))
     assert (
         queue.counts().items()
         >= {"delayed": 2, "ready": 3, "held": 0, "done": 0, "dead": 0}.items()

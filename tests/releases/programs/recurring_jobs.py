@@ -1,7 +1,7 @@
 """Schedules by interval and by cron expression."""
 
 import zoneinfo
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import velocity
 
@@ -38,11 +38,11 @@ with velocity.open("data") as db:
         "sales",
         "30 6 * * mon-fri",
     )
-    local = report.due.astimezone(zone or timezone.utc)
+    local = report.due.astimezone(zone or UTC)
     assert (
         (local.hour, local.minute) == (6, 30)
         and local.weekday() < 5
-        and f"{month.due.astimezone(timezone.utc):%d %H:%M}" == "01 00:00"
+        and f"{month.due.astimezone(UTC):%d %H:%M}" == "01 00:00"
     )
     try:
         tasks.schedule("never", 1, cron="0 0 30 feb *")

@@ -1,7 +1,7 @@
 """Schemas from calls, dicts and dataclasses: field types, validation and evolution."""
 
 from dataclasses import dataclass, field
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import velocity
 from velocity import Field, FieldType, Schema, SchemaError
@@ -79,7 +79,7 @@ all.insert(
 )
 doc = all["x"]
 assert doc["i"] == 3 and type(doc["i"]) is int and type(doc["f"]) is float and doc["a"] == [1, 2]
-assert doc["t"] == datetime(2026, 1, 31, 11, 0, 0, 500_000, timezone.utc)
+assert doc["t"] == datetime(2026, 1, 31, 11, 0, 0, 500_000, UTC)
 all.insert("y", {"s": "b"})
 assert all["y"].fields == {"s": "b", "i": 5}
 for wrong in (

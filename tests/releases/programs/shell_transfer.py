@@ -4,7 +4,7 @@ import json
 import re
 import subprocess
 import sys
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import velocity
 
@@ -12,7 +12,7 @@ FIELDS = {
     "n": 1,
     "f": float("inf"),
     "b": b"\0",
-    "t": datetime(2024, 1, 2, tzinfo=timezone.utc),
+    "t": datetime(2024, 1, 2, tzinfo=UTC),
     "o": {"$bytes": "no"},
     "l": [1, {"x": None}],
 }

@@ -3,7 +3,7 @@
 import copy
 import json
 import pickle
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import velocity
 
@@ -12,7 +12,7 @@ with velocity.open() as db:
     fields = {
         "name": "Ann",
         "tags": ["a", {"deep": [1]}],
-        "when": datetime(2024, 1, 2, tzinfo=timezone.utc),
+        "when": datetime(2024, 1, 2, tzinfo=UTC),
         "raw": b"\0",
     }
     users.put("ann", fields, ttl=3600)

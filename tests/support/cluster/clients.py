@@ -1,7 +1,5 @@
 """Clients of a cluster that keep running while its nodes fail."""
 
-from __future__ import annotations
-
 import threading
 import time
 

@@ -1,7 +1,5 @@
 """Clusters whose nodes run in this process. See nodes.py for separate processes."""
 
-from __future__ import annotations
-
 import socket
 from pathlib import Path
 

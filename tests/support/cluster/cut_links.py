@@ -4,8 +4,6 @@ Each node runs in its own directory and addresses the others by relative paths. 
 connects to a proxy socket, which forwards the data to the other node or holds it back.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import socket

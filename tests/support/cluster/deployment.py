@@ -1,7 +1,5 @@
 """Nodes on TCP ports, run with the commands that an operator would use."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

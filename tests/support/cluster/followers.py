@@ -1,9 +1,7 @@
 """Replicas that apply a given log, without Raft."""
 
-from __future__ import annotations
-
 from contextlib import closing
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 from velocity._core import engine
 from velocity.py.cluster.raft.entries import CallBatch
@@ -12,7 +10,7 @@ from velocity.py.cluster.state.replica import Replica
 from velocity.py.wire.values import encoded
 
 SECOND = 10**9
-THEN = int(datetime(2001, 1, 1, tzinfo=timezone.utc).timestamp()) * SECOND
+THEN = int(datetime(2001, 1, 1, tzinfo=UTC).timestamp()) * SECOND
 MEMBERS = Members(("n1",))
 
 

@@ -3,8 +3,6 @@
 Each machine of the guide is a working directory, and each address a port on the loopback interface.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 import shutil

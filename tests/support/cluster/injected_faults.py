@@ -1,7 +1,5 @@
 """Faults injected into the consensus code. The simulation must detect each one."""
 
-from __future__ import annotations
-
 from velocity.py.cluster.raft.consensus import Consensus
 from velocity.py.cluster.raft.divergence import Divergence
 from velocity.py.cluster.raft.install_snapshot import SnapshotTransfer

@@ -1,7 +1,5 @@
 """Mixed load on a deployment from client processes, and an audit of what the nodes have stored."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import subprocess

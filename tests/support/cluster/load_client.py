@@ -7,8 +7,6 @@ token. For each line on stdin, it prints a line once every thread has made progr
 stdin it prints its records as JSON.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import os

@@ -3,8 +3,6 @@
 The states are "full", "failed" (syncs fail for lack of space), "slow" and "good".
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import sys

@@ -1,7 +1,5 @@
 """Nodes in separate processes, run by `velocity serve --node-id`."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

@@ -4,8 +4,6 @@ The first two arguments are the oldest and the newest version. In versions beyon
 release, messages and entries are compressed, so that this release can read neither.
 """
 
-from __future__ import annotations
-
 import sys
 import zlib
 

@@ -3,8 +3,6 @@
 Each node advertises the port of a relay, which finds the sender in a peer's handshake.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import socket

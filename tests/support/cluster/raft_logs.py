@@ -1,7 +1,5 @@
 """Appends entries to the Raft log of a stopped node, without the checks of a proposer."""
 
-from __future__ import annotations
-
 import time
 from contextlib import closing
 

@@ -3,8 +3,6 @@
 The checker is Porcupine, called by tests/porcupine/main.go.
 """
 
-from __future__ import annotations
-
 import json
 import random
 import subprocess

@@ -5,8 +5,6 @@ applied once and in real-time order, and all nodes must end with the same count.
 the history of additional clients (registers.py).
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import random

@@ -3,8 +3,6 @@
 A scenario passes on the real code and fails with its injected fault (injected_faults.py).
 """
 
-from __future__ import annotations
-
 from support.cluster.injected_faults import world_with
 from velocity.py.cluster.raft.members import Members
 from velocity.py.tools.simulation.disks import REQUEST, InvariantViolation

@@ -3,8 +3,6 @@
 As a program it runs one node, which prints its replica for each line of its input.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import random

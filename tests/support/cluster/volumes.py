@@ -1,7 +1,5 @@
 """Small volumes for the nodes of a cluster. Mounting them requires root, or `unshare -rm`."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import os

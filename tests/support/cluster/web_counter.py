@@ -1,7 +1,5 @@
 """A WSGI application that increments a counter on the nodes in the variable NODES."""
 
-from __future__ import annotations
-
 import json
 import os
 

@@ -1,7 +1,5 @@
 """Runs `velocity` with a wall clock that is ahead by the seconds in the last line on stdin."""
 
-from __future__ import annotations
-
 import os
 import sys
 import threading

@@ -1,7 +1,5 @@
 """A worker that assigns and closes processes with threads, until it is killed; see test_kill.py."""
 
-from __future__ import annotations
-
 import json
 import signal
 import threading

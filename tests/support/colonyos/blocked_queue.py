@@ -3,8 +3,6 @@
 It is a program because counting must begin before the first engine opens.
 """
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Blueprints and definitions for tests."""
 
-from __future__ import annotations
-
 from velocity.colonyos import Blueprint, BlueprintDefinition, ValidationSchema
 
 

@@ -1,7 +1,5 @@
 """A client of a MongoDB database in its own process. Its job starts with a line on stdin."""
 
-from __future__ import annotations
-
 import os
 import select
 import subprocess

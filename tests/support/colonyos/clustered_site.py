@@ -1,7 +1,5 @@
 """Three processes of `velocity colonyos serve` that form one cluster, and a colony on it."""
 
-from __future__ import annotations
-
 import itertools
 import signal
 import socket

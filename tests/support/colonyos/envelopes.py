@@ -1,7 +1,5 @@
 """Requests that a correct client would not send, and the checks that every reply must pass."""
 
-from __future__ import annotations
-
 import json
 from base64 import b64decode, b64encode
 from contextlib import contextmanager

@@ -1,14 +1,12 @@
 """Clients that work on a colony while its servers fail, and the checks of what they were told."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import random
 import threading
 from collections import Counter, defaultdict
 from contextlib import closing, suppress
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from enum import Enum
 from http.client import HTTPConnection, HTTPException
 
@@ -178,7 +176,7 @@ class Load:
                 self._ended.wait(0.02)
                 continue
             assert process["assignedexecutorid"] == executor.id
-            self.assignments.append(process | {"received": datetime.now(timezone.utc)})
+            self.assignments.append(process | {"received": datetime.now(UTC)})
             # An abandoned request may close the process when its executor has it a second time.
             id, output = process["processid"], [f"{process['processid']}/{executor.id}"]
             try:

@@ -1,7 +1,5 @@
 """Workflows that are too large for one batch."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from support.colonyos.processes import COLONY, TYPE, spec

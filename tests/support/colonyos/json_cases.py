@@ -1,10 +1,8 @@
 """The fields of ColonyOS's types according to its specification, and strategies for them."""
 
-from __future__ import annotations
-
 import dataclasses
 import typing
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 
 from hypothesis import strategies as st
 
@@ -90,7 +88,7 @@ def attribute_of(key: str) -> str:
 TIMES = st.datetimes(
     min_value=datetime(1, 1, 3),
     max_value=datetime(9999, 12, 29),
-    timezones=st.sampled_from([timezone.utc, timezone(timedelta(hours=-7, minutes=-30))]),
+    timezones=st.sampled_from([UTC, timezone(timedelta(hours=-7, minutes=-30))]),
 )
 PLAIN = (
     st.none()

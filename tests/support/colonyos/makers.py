@@ -1,7 +1,5 @@
 """Factories of typical ColonyOS objects. Each argument overrides one default."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity.py.colonyos import (

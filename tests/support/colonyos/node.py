@@ -1,7 +1,5 @@
 """A cluster node in its own process, whose executor claims processes until it is killed."""
 
-from __future__ import annotations
-
 import json
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Checks that a method of the ColonyOS adapter makes all its changes in one atomic batch."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import ExitStack
 from typing import Any

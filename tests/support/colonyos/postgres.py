@@ -1,7 +1,5 @@
 """A real PostgreSQL server with a ColonyOS site."""
 
-from __future__ import annotations
-
 import itertools
 import tempfile
 from contextlib import contextmanager

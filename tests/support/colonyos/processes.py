@@ -1,7 +1,5 @@
 """Processes for tests of the adapter, and the arguments of an executor that can run any."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity.py.colonyos import ColonyOSAdapter, Conditions, FunctionSpec, Process

@@ -1,7 +1,5 @@
 """`velocity colonyos serve` in its own process."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

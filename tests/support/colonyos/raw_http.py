@@ -1,7 +1,5 @@
 """HTTP requests as bytes."""
 
-from __future__ import annotations
-
 H2C = "Connection: Upgrade, HTTP2-Settings", "Upgrade: h2c", "HTTP2-Settings: AAMAAABk"
 
 

@@ -1,7 +1,5 @@
 """Documents of the ColonyOS adapter's collections, written directly instead of by its methods."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity.py.colonyos.constants import ZERO_TIME

@@ -3,8 +3,6 @@
 As a program, it prints what removals examine. Counting must begin before the first engine opens.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import os

@@ -1,7 +1,5 @@
 """A colony with one object of every kind and a caller of every role, and a message of every type."""
 
-from __future__ import annotations
-
 import json
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """Workflows of common shapes, and an executor that runs them."""
 
-from __future__ import annotations
-
 from support.colonyos.processes import spec
 from velocity.colonyos import WorkflowSpec
 

@@ -1,8 +1,6 @@
 """A site in mid-operation: objects of every stored type, with values that add_* would reset."""
 
-from __future__ import annotations
-
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 from velocity import colonyos as c
 from velocity.py.colonyos.serialization.json_time import unix_nanoseconds
@@ -10,7 +8,7 @@ from velocity.py.colonyos.serialization.json_time import unix_nanoseconds
 COLONY = "lab:Ångström"
 WORKER = "a:b \"c\" 'd' \\ {,} %s \N{ROCKET}"
 LONG = "né" * 300
-START = datetime(2024, 3, 31, 0, 59, 58, 123456, timezone.utc)
+START = datetime(2024, 3, 31, 0, 59, 58, 123456, UTC)
 WORKFLOW = c.WorkflowSpec(
     COLONY, [c.FunctionSpec("only", "f", conditions=c.Conditions(COLONY, executortype="other"))]
 ).to_json()

@@ -1,7 +1,5 @@
 """Writes objects to ColonyOS's tables, in the encodings that the Go server uses."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import astuple
 

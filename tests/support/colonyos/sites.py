@@ -1,7 +1,5 @@
 """A ColonyOS server in a thread of this process, and a colony on it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, ExitStack, closing, contextmanager
 from http.client import HTTPConnection

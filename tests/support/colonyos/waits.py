@@ -1,7 +1,5 @@
 """Long polls and subscriptions on a site whose server state a test can inspect."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Processes and workflows on a site, through its messages."""
 
-from __future__ import annotations
-
 from support.colonyos.sites import COLONY, spec
 
 

@@ -1,7 +1,5 @@
 """The conditions that `--condition` selects: states in which a database must give the same results."""
 
-from __future__ import annotations
-
 import contextlib
 from dataclasses import replace
 from functools import cache

@@ -1,7 +1,5 @@
 """busy: another client keeps writing, and empties and refills a collection in large commits."""
 
-from __future__ import annotations
-
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """cold: between calls, the log is compacted and the whole cache is evicted."""
 
-from __future__ import annotations
-
 from support.conditions.condition import Condition
 
 

@@ -1,7 +1,5 @@
 """What all conditions share: when one is imposed, and on which databases."""
 
-from __future__ import annotations
-
 import threading
 import weakref
 from collections import Counter

@@ -4,8 +4,6 @@ The memory modes reach max_memory. The others fill a small file system, which re
 mount one: run as root, or under `unshare --user --map-root-user --mount`.
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import os

@@ -3,8 +3,6 @@
 A client keeps its handles. If the test's own database restarts, its proxies get new handles.
 """
 
-from __future__ import annotations
-
 import gc
 from operator import methodcaller
 

@@ -1,7 +1,5 @@
 """The database of the growth cases, with as many bytes of documents as a test asks for."""
 
-from __future__ import annotations
-
 import os
 import random
 import shutil

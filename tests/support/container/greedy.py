@@ -1,7 +1,5 @@
 """The forms of each method that take or return as much as they can."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from itertools import islice

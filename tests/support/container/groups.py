@@ -1,7 +1,5 @@
 """Memory cgroups for child processes. Each is a new child of this process's own cgroup."""
 
-from __future__ import annotations
-
 import os
 import sys
 import uuid

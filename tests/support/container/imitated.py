@@ -1,7 +1,5 @@
 """A pytest plugin that imitates the files of a cgroup for this process. Nothing enforces them."""
 
-from __future__ import annotations
-
 import pytest
 
 from velocity._core.engine import set_memory_limit

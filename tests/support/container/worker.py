@@ -1,7 +1,5 @@
 """The process in the cgroup, which keeps one database open and runs one case after another."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

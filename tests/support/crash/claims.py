@@ -1,7 +1,5 @@
 """Checks that the data which an image's files record as synced would survive a power loss."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import lru_cache
 

@@ -6,8 +6,6 @@ as of the last sync and the changes since. Mapped files change without a system 
 read again at every event.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 from collections.abc import Callable, Iterator

@@ -3,8 +3,6 @@
 Rejected writes are not applied, health() reports the failure, and reads continue.
 """
 
-from __future__ import annotations
-
 import errno
 import threading
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The files of a data directory: copies as a crash would leave them, and ways to corrupt them."""
 
-from __future__ import annotations
-
 import shutil
 import struct
 from pathlib import Path

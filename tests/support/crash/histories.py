@@ -4,8 +4,6 @@ Each step is one atomic change, so a history is a list of states. Every read mus
 no earlier than the one that the previous read required, and no later than the one that the owner has reached.
 """
 
-from __future__ import annotations
-
 import logging.handlers
 import mmap
 import random

@@ -1,7 +1,5 @@
 """A history of writes generated from a seed, identically in the killed child and its parent."""
 
-from __future__ import annotations
-
 import random
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A database whose log has malformed documents with valid checksums."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path

@@ -4,8 +4,6 @@ Definitions are durable once acknowledged, in every mode. Index entries must mat
 that survived.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import pytest

@@ -4,8 +4,6 @@ The large batch writes the collection "large" or the queue "jobs", and the small
 collection "small". Both bring new field names and change indexes.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor

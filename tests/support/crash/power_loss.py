@@ -1,7 +1,5 @@
 """Simulates power loss: unsynced data is kept, dropped, torn, reordered, truncated or zeroed."""
 
-from __future__ import annotations
-
 import random
 
 from support.crash.disk import Image, apply_change

@@ -4,8 +4,6 @@ A run is generated from a seed. `states` has the expected contents after each st
 instants at which the power may fail, each with the steps that must and may have survived.
 """
 
-from __future__ import annotations
-
 import random
 import threading
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Parses the run manifest, the file RUNS (docs/internals/formats.md)."""
 
-from __future__ import annotations
-
 import struct
 from pathlib import Path
 from typing import NamedTuple

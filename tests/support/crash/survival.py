@@ -1,7 +1,5 @@
 """Checks a directory after a crash: it must open, hold a past state, verify and accept writes."""
 
-from __future__ import annotations
-
 import random
 import shutil
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """A Django project for the tests of velocity.django. `python -m` runs its management commands."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -4,8 +4,6 @@ The names come from the method table and the classes. A method with required arg
 they are listed here.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import inspect

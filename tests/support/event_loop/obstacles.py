@@ -5,8 +5,6 @@ call that awaits finishes, however slow the machine, and one that blocks at any 
 deadlocked. The only timer ends that deadlock, and reports the loop's stack.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import os

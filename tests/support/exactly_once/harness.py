@@ -1,7 +1,5 @@
 """Runs the workload in real processes, injects faults into the owner, and audits the result."""
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import os

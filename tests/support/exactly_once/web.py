@@ -1,7 +1,5 @@
 """The workload as a WSGI and an ASGI application, which opens the database when it is imported."""
 
-from __future__ import annotations
-
 import asyncio
 
 from support.exactly_once.workload import open_shared, run_each_operation

@@ -4,8 +4,6 @@ Every operation has a unique token and two lines in the journal: "begin KIND TOK
 "ok TOKEN RESULT", "unknown TOKEN", "not-applied TOKEN" or "error TOKEN TEXT".
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

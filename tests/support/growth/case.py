@@ -1,7 +1,5 @@
 """Case: a call, and how its work may grow with the database."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any

@@ -1,7 +1,5 @@
 """Calls with deliberate growth. Each name begins with the count that must detect it."""
 
-from __future__ import annotations
-
 from support.growth.case import Case, drain
 from support.growth.counts import LINEAR
 from support.growth.dataset import id_of

@@ -1,7 +1,5 @@
 """The two sizes, the counts, and how much each count may grow between the sizes."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 # Documents. SMALL exceeds the pages of a scan, and LARGE the size up to which plans prefer a scan.

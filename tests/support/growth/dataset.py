@@ -1,12 +1,10 @@
 """A database of a given size, with documents, jobs in every state and locks."""
 
-from __future__ import annotations
-
 import random
 import tempfile
 from collections.abc import Iterable
 from contextlib import ExitStack
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from functools import cached_property
 from itertools import islice
 from pathlib import Path
@@ -29,7 +27,7 @@ def id_of(n: int) -> str:
 
 
 def user(n: int) -> dict[str, Any]:
-    at = datetime(2026, 1 + n % 12, 1 + n % 28, tzinfo=timezone.utc)
+    at = datetime(2026, 1 + n % 12, 1 + n % 28, tzinfo=UTC)
     return {"n": n, "m": n, "group": n % GROUPS, "name": f"w{n}", "at": at, "tags": [n % 2, n % 3]}
 
 

@@ -1,7 +1,5 @@
 """Where a backend's design or a cold cache changes what a case declares."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from support.backends import MONGODB, Backend

@@ -1,7 +1,5 @@
 """Counts the work of a call, in a process that has preloaded meter.c."""
 
-from __future__ import annotations
-
 import ctypes
 import gc
 import os

@@ -1,7 +1,5 @@
 """Counts the documents that MongoDB's shards examine for one database."""
 
-from __future__ import annotations
-
 import pymongo
 
 from support.mongodb import TIMEOUT, shared_address

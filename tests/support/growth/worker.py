@@ -1,7 +1,5 @@
 """The process in which cases are measured. No other test's threads or allocations run in it."""
 
-from __future__ import annotations
-
 import gc
 import json
 import os

@@ -3,8 +3,6 @@
 python -m support.imitation [--page-size BYTES] [--macos BUILD] [PYTEST ARGUMENT...]
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import shutil

@@ -1,7 +1,5 @@
 """A reference model of one collection as a dict, with the semantics that every backend must have."""
 
-from __future__ import annotations
-
 import copy
 
 
@@ -86,6 +84,6 @@ class Model:
         try:
             for op in ops:
                 self.apply(op)
-        except (Absent, Present):
+        except Absent, Present:
             self.documents = before
             raise

@@ -1,7 +1,5 @@
 """Makes the same random calls on a database and on the embedded engine, and compares the outcomes."""
 
-from __future__ import annotations
-
 import warnings
 from dataclasses import replace
 

@@ -3,19 +3,17 @@
 Both are built from a few names and a small pool of values per case. A seed reproduces its case.
 """
 
-from __future__ import annotations
-
 import re
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 from random import Random
 
 PLAIN = [
     None, True, False, 0, 1, 2, 3, -1, -2, 5, 300, -129, 0.0, 1.0, 1.5, -2.5, 2.0, 4.5,
     float("nan"), float("inf"), 2.0**63, -(2.0**63), 2**53 + 1, float(2**53), 2**63 - 1, -(2**63),
     "", "x", "y", "xy", "X\ny", "é", "x" * 70, "\U0001f600", b"", b"x", b"\x00",
-    datetime(2020, 1, 1, tzinfo=timezone.utc),
+    datetime(2020, 1, 1, tzinfo=UTC),
     datetime(2020, 1, 1, 2, tzinfo=timezone(timedelta(hours=2))),
-    datetime(1969, 1, 1, tzinfo=timezone.utc),
+    datetime(1969, 1, 1, tzinfo=UTC),
 ]  # fmt: skip
 NAMES = ["a", "b", "0", "1"]
 PATTERNS = ["x", "^x", "y$", "^x.*", "[xX]", "^y", "x|é", "x+y?", "", ".", "^$", "^[^x]*$"]

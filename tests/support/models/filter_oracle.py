@@ -4,8 +4,6 @@ It is written from MongoDB's documentation of the query operators, independently
 encodings. It is not optimized, and assumes that filters are valid.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from datetime import datetime

@@ -3,8 +3,6 @@
 The plain documents alone determine which writes are rejected and what each index contains.
 """
 
-from __future__ import annotations
-
 import errno
 import sys
 import tempfile

@@ -1,7 +1,5 @@
 """The expected entries of an index, computed from plain documents, and its actual entries."""
 
-from __future__ import annotations
-
 from itertools import product
 
 from support.backends import engine_collection

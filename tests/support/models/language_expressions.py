@@ -3,16 +3,14 @@
 Expressions are evaluated on DOCUMENT. GONE means a missing value, and REFUSED an error.
 """
 
-from __future__ import annotations
-
 import math
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 GONE, REFUSED = object(), object()
 
 
 def at(*parts):
-    return datetime(*parts, tzinfo=timezone.utc)
+    return datetime(*parts, tzinfo=UTC)
 
 
 WHEN = at(2026, 3, 5, 13, 45, 30, 250000)

@@ -4,10 +4,8 @@ Each name maps to (collections, pipeline on the first collection, results). The 
 any order unless the pipeline sorts them.
 """
 
-from __future__ import annotations
-
 import math
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 
 def alike(a, b):
@@ -36,7 +34,7 @@ def as_bag(found, wanted):
 
 
 def day(number, hour=0):
-    return datetime(2026, 3, number, hour, tzinfo=timezone.utc)
+    return datetime(2026, 3, number, hour, tzinfo=UTC)
 
 
 SALES = {

@@ -4,14 +4,12 @@ It shares no code with the package and is not optimized. It accepts only what th
 documents as dicts with "_id", and valid pipelines.
 """
 
-from __future__ import annotations
-
 import math
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from fractions import Fraction
 
 MISSING = object()
-EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 def order(value):

@@ -1,7 +1,5 @@
 """Random queries, their results in plain Python, and indexes of every kind to run them on."""
 
-from __future__ import annotations
-
 from support.models.filter_cases import Cases
 from support.models.filter_oracle import matches, places
 from velocity._core.document import order_key

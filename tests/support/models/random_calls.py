@@ -4,13 +4,11 @@ Where the API leaves something open, such as the order of unsorted results, a ca
 depend on it or removes it from its result.
 """
 
-from __future__ import annotations
-
 import copy
 import random
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from importlib.util import find_spec
 from typing import Any, TypedDict
 
@@ -79,7 +77,7 @@ TRANSIENT = "transient"  # created and dropped
 NAMES = (*COLLECTIONS, TRANSIENT)
 IDS = ("a", "ab", "b", "c", "d", "e", "é", "z")
 VALUES = (None, True, 0, 1, 2.5, "", "x", b"x", [], [1, "x"], {"k": 1})
-VALUES += (datetime(2026, 1, 2, tzinfo=timezone.utc),)
+VALUES += (datetime(2026, 1, 2, tzinfo=UTC),)
 WORDS = ("red fox", "red", "blue fox", "green")
 # Invalid for nearly every parameter. None is missing because it is a valid sort, an open order.
 # The float is a valid ttl, so it must outlast the test.

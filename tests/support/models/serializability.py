@@ -5,8 +5,6 @@ and its own earlier writes, can give the same result. It must commit exactly the
 stores a new `token`, so a document that was changed back still differs.
 """
 
-from __future__ import annotations
-
 import itertools
 import random
 from collections import Counter

@@ -1,7 +1,5 @@
 """A process that evaluates expressions, so that a test controls when it opens and writes."""
 
-from __future__ import annotations
-
 import ast
 import os
 import signal

@@ -1,7 +1,5 @@
 """Child processes: workers that write, acknowledge over a pipe and are killed; and plain forks."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os
@@ -97,7 +95,7 @@ def worker_of(pid: int) -> int | None:
         return worker_in(listed.stdout)
     try:
         return worker_in(Path(f"/proc/{pid}/cmdline").read_text().replace("\0", " "))
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return None
 
 

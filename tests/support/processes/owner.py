@@ -1,7 +1,5 @@
 """A separate process that owns a directory and executes the code that a test sends it."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

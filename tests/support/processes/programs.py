@@ -1,7 +1,5 @@
 """Child processes whose output goes to files, and for which every wait has a deadline."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import tempfile

@@ -1,7 +1,5 @@
 """A process of `velocity serve` that keeps its address and its data across restarts."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Commands that run on a pseudoterminal."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import pty

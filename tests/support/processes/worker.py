@@ -4,8 +4,6 @@ A job can be killed at any time. It acknowledges each database call after it ret
 number on stdout.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

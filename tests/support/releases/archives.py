@@ -1,7 +1,5 @@
 """Finds and unpacks the stores in tests/releases/stores, which must never be changed."""
 
-from __future__ import annotations
-
 import json
 import tarfile
 from fnmatch import fnmatch

@@ -1,7 +1,5 @@
 """Compares a database with its manifest, before and after this release writes to it."""
 
-from __future__ import annotations
-
 import json
 import warnings
 from pathlib import Path

@@ -1,8 +1,6 @@
 """The contents of the golden directory, which has every kind of value and record of format 1."""
 
-from __future__ import annotations
-
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 
 from support.releases.archives import STORES
 
@@ -13,7 +11,7 @@ SCHEMA = {
     "fields": {
         "mail": {"type": "STRING", "required": True, "unique": True},
         "age": {"type": "INT", "indexed": True, "default": 3},
-        "since": {"type": "TIME", "default": datetime(2024, 2, 29, tzinfo=timezone.utc)},
+        "since": {"type": "TIME", "default": datetime(2024, 2, 29, tzinfo=UTC)},
         "raw": {"type": "BYTES"},
     },
 }
@@ -44,8 +42,8 @@ VALUES = {
     "texts": ["", "a", "x" * 63, "y" * 64, "z" * 300, "é", "混" * 90, "\U0001f600", "\0"],
     "bytes": [b"", bytes(range(256)), b"b" * 300],
     "times": [
-        datetime(1970, 1, 1, tzinfo=timezone.utc),
-        datetime(2024, 2, 29, 23, 59, 59, 999999, tzinfo=timezone.utc),
+        datetime(1970, 1, 1, tzinfo=UTC),
+        datetime(2024, 2, 29, 23, 59, 59, 999999, tzinfo=UTC),
         datetime(1900, 1, 1, 12, 30, tzinfo=timezone(timedelta(hours=5, minutes=45))),
     ],
     "lists": [[], [1, [2, [3, {"x": None}]]], list(range(200))],

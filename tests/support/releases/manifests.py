@@ -3,8 +3,6 @@
 The encoding distinguishes all types, and preserves the order of fields and every bit of a float.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

@@ -1,8 +1,6 @@
 """Repeats the calls whose results are cached in the store `memoize`."""
 
-from __future__ import annotations
-
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from decimal import Decimal
 
 import velocity
@@ -10,7 +8,7 @@ from support.releases.manifests import fingerprint
 from velocity.py import colonyos
 
 COLLECTIONS = ("results", "keyed")
-MOMENT = datetime(2024, 2, 29, 12, 30, tzinfo=timezone.utc)
+MOMENT = datetime(2024, 2, 29, 12, 30, tzinfo=UTC)
 # Positional and keyword arguments whose cache keys depend only on the standard library.
 STABLE_CALLS = {
     "nothing": ((), {}),

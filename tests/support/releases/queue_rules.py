@@ -3,8 +3,6 @@
 Every claim has a topic, so it does not matter which schedules are due.
 """
 
-from __future__ import annotations
-
 from datetime import date, datetime
 from decimal import Decimal
 

@@ -1,7 +1,5 @@
 """Checks the slots of a key, postponed jobs, and schedules with `overlap=False` or `L`."""
 
-from __future__ import annotations
-
 from support.releases.archives import FOREVER
 from support.waiting import DEADLINE
 from velocity import VelocityDB

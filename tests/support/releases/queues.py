@@ -1,7 +1,5 @@
 """Checks stored jobs in every state, and locks. Only the API is used, so the layout may change."""
 
-from __future__ import annotations
-
 from support.releases.archives import FOREVER
 from support.releases.manifests import fingerprint
 from velocity import Job, VelocityDB

@@ -1,7 +1,5 @@
 """Replays a recorded client's requests, and checks that this client would accept the responses."""
 
-from __future__ import annotations
-
 import socket
 from base64 import b64decode
 from contextlib import ExitStack

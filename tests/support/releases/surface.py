@@ -5,8 +5,6 @@ At each release, with all extras installed:
     PYTHONPATH=tests python -m support.releases.surface --record
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

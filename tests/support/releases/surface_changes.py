@@ -1,7 +1,5 @@
 """Compares two API surfaces for changes that would break a program. Additions are compatible."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Reads the commands and their flags from the argparse parsers, including hidden ones."""
 
-from __future__ import annotations
-
 import argparse
 import io
 import re

@@ -1,7 +1,5 @@
 """Reads the public names of the Python API, with their members, signatures and values."""
 
-from __future__ import annotations
-
 import collections.abc
 import dataclasses
 import enum

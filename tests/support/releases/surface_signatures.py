@@ -1,7 +1,5 @@
 """Reads the parameters of a function, from its stub if it is compiled without a signature."""
 
-from __future__ import annotations
-
 import ast
 import dataclasses
 import enum
@@ -37,7 +35,7 @@ def stable_repr(value: object) -> str:
 def signature(function: Any) -> Signature:
     try:
         parameters = inspect.signature(function).parameters.values()
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return None
     rows = []
     for each in parameters:

@@ -1,7 +1,5 @@
 """Reads and writes the wire protocol as released clients do, independently of the product."""
 
-from __future__ import annotations
-
 import struct
 from typing import Any, BinaryIO, NamedTuple
 

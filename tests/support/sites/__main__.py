@@ -1,7 +1,5 @@
 """Runs all sites at the same time: `make soak-frameworks ARGS="--minutes 30"`."""
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import signal

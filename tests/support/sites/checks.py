@@ -1,7 +1,5 @@
 """What a run measures, and the faults that it finds in that."""
 
-from __future__ import annotations
-
 import contextlib
 from collections import Counter
 from collections.abc import Iterator

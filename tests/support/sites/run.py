@@ -1,7 +1,5 @@
 """Run: sends requests to a site, disrupts its processes, and reports the outcome."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 import subprocess

@@ -1,7 +1,5 @@
 """Site: the processes of one application, and the disruptions that a run applies to them."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import random

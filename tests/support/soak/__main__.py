@@ -1,7 +1,5 @@
 """Runs the soak test for a given time: `make soak ARGS="--minutes 60 --mode persistent"`."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 from concurrent.futures import ProcessPoolExecutor

@@ -1,7 +1,5 @@
 """A soak test of a given duration, and its report."""
 
-from __future__ import annotations
-
 import faulthandler
 import tempfile
 import time

@@ -1,7 +1,5 @@
 """The measurements taken between rounds, and their limits."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from support.soak.pauses import Pause

@@ -12,8 +12,6 @@ Each part is subtracted in full, for all threads and even where parts overlap, s
 bound.
 """
 
-from __future__ import annotations
-
 import contextlib
 import math
 import os

@@ -1,7 +1,5 @@
 """Rounds of a mixed workload. The checks run between rounds, while no thread writes."""
 
-from __future__ import annotations
-
 import contextlib
 import gc
 import time

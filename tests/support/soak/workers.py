@@ -5,8 +5,6 @@ not depend on timing, only their interleaving does. Expiry depends on time, and 
 collection.
 """
 
-from __future__ import annotations
-
 import random
 import time
 import zlib

@@ -1,7 +1,5 @@
 """The calls whose stalls are measured: those of the growth tests, and the largest form of each."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import islice, repeat

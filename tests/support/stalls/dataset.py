@@ -1,7 +1,5 @@
 """The database of the growth cases on a cluster node, with one large collection."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from pathlib import Path
 

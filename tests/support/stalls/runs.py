@@ -3,8 +3,6 @@
 VELOCITY_TEST_STALL_DOCUMENTS sets the number of documents.
 """
 
-from __future__ import annotations
-
 import os
 from typing import NamedTuple
 

@@ -3,8 +3,6 @@
 Stalls are in the node's CPU time, so that other work on the machine does not count.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import select

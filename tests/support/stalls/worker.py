@@ -3,8 +3,6 @@
 It reads the name of a method of `Worker` and its arguments from each line, and prints the result.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 import sys

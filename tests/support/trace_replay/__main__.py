@@ -1,7 +1,5 @@
 """Replay an SWF trace through a queue, and check that each job takes effect exactly once."""
 
-from __future__ import annotations
-
 import argparse
 import tempfile
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The processes of a replay that add and complete jobs."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 from functools import partial

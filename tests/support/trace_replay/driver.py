@@ -1,7 +1,5 @@
 """Runs a replay: starts its processes, restarts the server as they progress, and audits."""
 
-from __future__ import annotations
-
 import signal
 import sys
 from collections.abc import Callable

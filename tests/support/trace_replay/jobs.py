@@ -1,7 +1,5 @@
 """The jobs of a trace in the Standard Workload Format (SWF), their effects, and the audit."""
 
-from __future__ import annotations
-
 import gzip
 import random
 from collections import Counter

@@ -1,7 +1,5 @@
 """Site: a producer and a worker of one application, on a server that the test provides."""
 
-from __future__ import annotations
-
 import contextlib
 import signal
 import subprocess

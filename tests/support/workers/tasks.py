@@ -1,7 +1,5 @@
 """What the applications have in common. The environment has their settings."""
 
-from __future__ import annotations
-
 import os
 import sys
 

@@ -1,7 +1,5 @@
 """asyncio: chunked scans, opening and closing."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

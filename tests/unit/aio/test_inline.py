@@ -1,7 +1,5 @@
 """An embedded call runs on the event loop unless it would wait, or its work has no small bound."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import dataclasses

@@ -1,7 +1,5 @@
 """Errors for common mistakes name the remedy."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

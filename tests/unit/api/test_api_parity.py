@@ -1,7 +1,5 @@
 """The database has every collection method, and velocity.aio has both, with equal signatures."""
 
-from __future__ import annotations
-
 import inspect
 import pydoc
 import re

@@ -1,7 +1,5 @@
 """An asyncio typed collection gives access to its underlying collection."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import velocity

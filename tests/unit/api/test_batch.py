@@ -1,7 +1,5 @@
 """Batches and transact: errors identify the operation, and retries handle concurrent writers."""
 
-from __future__ import annotations
-
 import threading
 
 import pytest

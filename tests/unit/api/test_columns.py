@@ -1,7 +1,5 @@
 """Columnar methods and their optional packages."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

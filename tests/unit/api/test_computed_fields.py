@@ -1,7 +1,5 @@
 """A query on a computed field warns if updates cannot recompute its stored value."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

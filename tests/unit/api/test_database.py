@@ -1,7 +1,5 @@
 """VelocityDB's cache of collection handles, and subclasses that programs write."""
 
-from __future__ import annotations
-
 import threading
 from concurrent.futures import ThreadPoolExecutor
 

@@ -1,7 +1,5 @@
 """The method table is the only list of methods: another one would silently omit a new method."""
 
-from __future__ import annotations
-
 import ast
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The method table agrees with the handles, and with what released clients send and accept."""
 
-from __future__ import annotations
-
 import dataclasses
 import inspect
 import subprocess

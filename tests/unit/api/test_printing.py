@@ -1,7 +1,5 @@
 """Printing a result that is read on demand names the way to read it, and consumes nothing."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import pytest

@@ -1,7 +1,5 @@
 """velocity.connect with a URL: registered schemes, entry points, and errors."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import traceback

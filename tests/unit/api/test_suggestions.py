@@ -1,7 +1,5 @@
 """Errors about a misspelt collection, consistency level or key suggest the nearest name."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

@@ -1,7 +1,5 @@
 """Typed handles as type checkers see them."""
 
-from __future__ import annotations
-
 import re
 
 import pytest
@@ -9,8 +7,6 @@ import pytest
 from support.type_checkers import CHECKERS, type_check
 
 PROGRAM = """
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any, Optional, TypedDict
 from typing_extensions import assert_type

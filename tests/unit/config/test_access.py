@@ -1,7 +1,5 @@
 """The `access` setting."""
 
-from __future__ import annotations
-
 import dataclasses
 
 import pytest

@@ -1,7 +1,5 @@
 """Settings: the default storage mode, validation errors, and the values passed to the engine."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

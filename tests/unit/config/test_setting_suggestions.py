@@ -1,7 +1,5 @@
 """The error for a misspelt setting or value suggests the nearest valid one."""
 
-from __future__ import annotations
-
 from dataclasses import fields
 
 import pytest

@@ -1,7 +1,5 @@
 """support/crash/claims.py detects every kind of false durability claim, and accepts true ones."""
 
-from __future__ import annotations
-
 import pytest
 
 from support.crash.claims import check_claims

@@ -3,7 +3,7 @@
 import collections
 import struct
 import sys
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 from types import MappingProxyType
 
 import pytest
@@ -11,7 +11,7 @@ import pytest
 from support.same import same
 from velocity._core.codec import Codec, decode_time
 
-UTC = timezone.utc
+UTC = UTC
 
 
 @pytest.fixture

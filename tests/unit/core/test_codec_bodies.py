@@ -2,7 +2,7 @@
 
 import math
 import struct
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
 
@@ -98,7 +98,7 @@ def test_body_over_sixteen_mebibytes_is_rejected(codec):
 
 
 NAN, ODD_NAN = math.nan, struct.unpack("<d", struct.pack("<Q", 0xFFF8_0000_0000_0001))[0]
-NOON = datetime(2020, 1, 1, 12, tzinfo=timezone.utc)
+NOON = datetime(2020, 1, 1, 12, tzinfo=UTC)
 EQUAL = [
     [None], [True], [False],
     [0, 0.0, -0.0], [1, 1.0], [-17, -17.0], [2**53, float(2**53)], [-(2**63), -(2.0**63)],

@@ -1,7 +1,5 @@
 """Edit programs produce the bytes that Python's operators and the encoder produce."""
 
-from __future__ import annotations
-
 import random
 import struct
 

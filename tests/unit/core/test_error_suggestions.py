@@ -1,7 +1,5 @@
 """Errors in filters and strict schemas give their location and suggest the nearest name."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

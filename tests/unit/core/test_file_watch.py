@@ -1,7 +1,5 @@
 """Test hooks for file I/O (faults, the file observer, segment size), and the simulated disk."""
 
-from __future__ import annotations
-
 import errno
 import random
 

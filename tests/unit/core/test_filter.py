@@ -1,7 +1,5 @@
 """Each filter operator, with the examples of MongoDB's documentation, and its invalid arguments."""
 
-from __future__ import annotations
-
 import re
 import threading
 

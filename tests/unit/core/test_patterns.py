@@ -1,7 +1,5 @@
 """The core's pattern automaton gives the answers of the `regex` package."""
 
-from __future__ import annotations
-
 import random
 import re
 

@@ -1,7 +1,5 @@
 """Properties of the build that other platforms depend on, checked on Linux."""
 
-from __future__ import annotations
-
 import struct
 import subprocess
 import sys

@@ -1,10 +1,8 @@
 """The compiled schema on encoded documents, against a checker in Python."""
 
-from __future__ import annotations
-
 import math
 import re
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
 from hypothesis import given
@@ -18,7 +16,7 @@ from velocity._core.errors import SchemaError
 STRING, INT, FLOAT, BOOL, TIME, BYTES, ARRAY, OBJECT = range(8)
 NAMES = ["STRING", "INT", "FLOAT", "BOOL", "TIME", "BYTES", "ARRAY", "OBJECT"]
 WHOLE, FILL, PART = range(3)
-UTC = timezone.utc
+UTC = UTC
 NOON = datetime(2026, 1, 31, 12, tzinfo=UTC)
 
 
@@ -45,7 +43,7 @@ def store(kind, value):
             time = datetime.fromisoformat(python_time(value))
             time.astimezone(UTC)
             return time
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             pass
     raise Invalid(type(value).__name__)
 

@@ -1,7 +1,5 @@
 """The policy for disk space, as a table of logs and the steps that it decides for them."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

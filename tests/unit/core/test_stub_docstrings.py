@@ -3,8 +3,6 @@
 `help` shows the first copy; editors and the API reference show the second.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 import sys

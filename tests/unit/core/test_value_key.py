@@ -1,7 +1,7 @@
 """Order keys: the order of types, exact numbers, and the same equality as value_equal."""
 
 import math
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 from functools import cmp_to_key
 
 import pytest
@@ -13,7 +13,7 @@ from velocity._core.codec import Codec
 from velocity._core.document import order_key
 from velocity._core.errors import SchemaError
 
-UTC = timezone.utc
+UTC = UTC
 NAN = float("nan")
 
 ASCENDING = [

@@ -1,7 +1,5 @@
 """The demo: traces, latencies, a full run with its kill, and failing checks."""
 
-from __future__ import annotations
-
 import gzip
 import re
 

@@ -1,7 +1,5 @@
 """Collection methods above the core: chunked scans, views, pop, counts and handles."""
 
-from __future__ import annotations
-
 import threading
 
 import pytest

@@ -1,7 +1,5 @@
 """Collection metadata in the manifest: its encoding, durability, and atomicity on failure."""
 
-from __future__ import annotations
-
 import errno
 from datetime import datetime, timedelta, timezone
 from functools import partial

@@ -1,7 +1,5 @@
 """The error for a misspelt index or full-text field suggests the nearest existing one."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

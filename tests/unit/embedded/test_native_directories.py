@@ -1,7 +1,5 @@
 """Read-only handles, incremental backups and repairs keep native types."""
 
-from __future__ import annotations
-
 import pytest
 
 import velocity

@@ -1,7 +1,5 @@
 """Nested columns from the core equal those that pyarrow converts from Python objects."""
 
-from __future__ import annotations
-
 import random
 from datetime import datetime, timedelta, timezone
 

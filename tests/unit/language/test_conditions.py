@@ -1,7 +1,5 @@
 """The key range that the planner derives from an anchored regular expression."""
 
-from __future__ import annotations
-
 import pytest
 
 from velocity.py.language.conditions import conditions_of

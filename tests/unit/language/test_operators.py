@@ -1,9 +1,7 @@
 """Update operators as pure functions: their results and their errors."""
 
-from __future__ import annotations
-
 import copy
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 
@@ -208,9 +206,9 @@ def test_set_on_insert():
 
 
 def test_current_date_is_fixed_when_the_update_is_created():
-    before = datetime.now(timezone.utc)
+    before = datetime.now(UTC)
     update = Update({"$currentDate": {"a": True, "b.c": {"$type": "date"}}})
-    after = datetime.now(timezone.utc)
+    after = datetime.now(UTC)
     first, second = update.apply({"a": 1}), update.apply({})
     assert before <= first["a"] <= after
     assert first == second == {"a": first["a"], "b": {"c": first["a"]}}

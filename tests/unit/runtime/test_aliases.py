@@ -1,7 +1,5 @@
 """Each old public name of the library still works, and equals its current name."""
 
-from __future__ import annotations
-
 import dataclasses
 
 import pytest

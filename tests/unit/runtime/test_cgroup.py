@@ -1,7 +1,5 @@
 """Memory limits are read from directory trees like those of the kernel."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext
 

@@ -1,7 +1,5 @@
 """Syncs made from Python flush the drive's cache where the platform has F_FULLFSYNC."""
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

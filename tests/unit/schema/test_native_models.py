@@ -1,7 +1,7 @@
 """What models declare for native types: their schemas, and the paths of a migration."""
 
 from dataclasses import dataclass, field
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from typing import Annotated
 
@@ -18,7 +18,7 @@ pydantic = pytest.importorskip("pydantic")
 @dataclass
 class Part:
     price: Decimal | None
-    parts: "list[Part]"
+    parts: list[Part]
 
 
 def test_paths_of_a_model():
@@ -60,7 +60,7 @@ def test_schema_of_a_model():
 def test_a_computed_default_makes_a_field_required():
     @dataclass
     class Event:
-        at: datetime = field(default_factory=lambda: datetime.now(timezone.utc))
+        at: datetime = field(default_factory=lambda: datetime.now(UTC))
         local: datetime | None = field(default_factory=datetime.now)
 
     assert Schema.from_model(Event)["at"].to_dict() == {"type": "TIME", "required": True}

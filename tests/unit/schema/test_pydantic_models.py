@@ -8,7 +8,7 @@ import math
 import pathlib
 import random
 import re
-from datetime import date, datetime, time, timedelta, timezone
+from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from fractions import Fraction
 from typing import Annotated, Any, Literal
@@ -62,7 +62,7 @@ HASHABLE = [
     (float, math.inf),
     (bytes, b"ab"),
     (datetime, datetime(2024, 1, 1)),
-    (time, time(7, 30, tzinfo=timezone.utc)),
+    (time, time(7, 30, tzinfo=UTC)),
     (Color, Color.BLUE),
     (Literal["a", 1], 1),
     (Fraction, Fraction(1, 3)),
@@ -177,7 +177,7 @@ def test_values_keep_their_stored_form(db):
         "data": b"\xff",
         "key": UUID(int=5),
         "day": date(2024, 2, 29),
-        "hour": time(7, tzinfo=timezone.utc),
+        "hour": time(7, tzinfo=UTC),
         "price": Decimal("1.10"),
         "color": Color.RED,
         "path": pathlib.PurePosixPath("a"),

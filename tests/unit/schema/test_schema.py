@@ -1,12 +1,10 @@
 """Schema objects: built with add_field, from dicts and from dataclasses, and their errors."""
 
-from __future__ import annotations
-
 import enum
 import typing
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any, ClassVar, Literal, Optional, Union
 
 import pytest
@@ -15,7 +13,7 @@ from hypothesis import strategies as st
 
 from velocity import Field, FieldType, Schema, SchemaError
 
-NOON = datetime(2026, 1, 31, 12, tzinfo=timezone.utc)
+NOON = datetime(2026, 1, 31, 12, tzinfo=UTC)
 
 
 def test_field_order_attributes_and_repr():
@@ -152,7 +150,7 @@ def test_at_most_a_thousand_fields():
         schema.add_field("more", "int")
 
 
-class Color(str, enum.Enum):
+class Color(str, enum.Enum):  # noqa: UP042
     RED = "red"
 
 

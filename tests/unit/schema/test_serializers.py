@@ -1,9 +1,7 @@
 """A write warns if a serializer would change a stored value."""
 
-from __future__ import annotations
-
 import math
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Annotated, Any
 
 import pytest
@@ -77,7 +75,7 @@ def test_rounding_may_be_intended(db):
 
 def test_other_differences_do_not_warn(db):
     things = db.create_collection("c", type=Faithful, id_field="id")
-    thing = Faithful(at=datetime(2026, 1, 1, tzinfo=timezone.utc))
+    thing = Faithful(at=datetime(2026, 1, 1, tzinfo=UTC))
     thing.name = "ANN"
     things.update(id := things.add(thing), {"name": "BO", "at": thing.at, "extra": (3,)})
     assert things[id].name == "bo"

@@ -3,7 +3,7 @@
 import dataclasses
 import enum
 import random
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from typing import Annotated, Any
 
@@ -21,7 +21,7 @@ NOON = datetime(2026, 3, 1, 12)
 FIELDS = {"id": str, "text": str, "n": int | None, "price": Decimal, "at": datetime, "day": date}
 FIELDS |= {"took": timedelta, "tags": list[str], "state": State, "other": Any}
 VALUES = [None, True, 1, 2, 1.5, "A", "new", "1.50", "2026-03-01", Decimal("1.5"), Decimal("NaN")]
-VALUES += [NOON, NOON.replace(tzinfo=timezone.utc), NOON.date(), timedelta(1), State.NEW, [], {}]
+VALUES += [NOON, NOON.replace(tzinfo=UTC), NOON.date(), timedelta(1), State.NEW, [], {}]
 
 
 def with_text(annotation):

@@ -1,8 +1,6 @@
 """The conversions of migrate_types."""
 
-from __future__ import annotations
-
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta, timezone
 from decimal import Decimal, localcontext
 
 import pytest
@@ -50,7 +48,7 @@ def test_the_durations_of_pydantic(value):
     [
         ("decimal", ["", "NaN", "1_0", "1,5", "1" * 35, "1e999", True, float("inf"), {}, b"1"]),
         ("date", ["2026-02-30", "20260301", "2026-03-01T00:00:01", "2026-03-01T00:00Z", 1]),
-        ("naive_time", ["2026-03-01T08:00:00.1234567", datetime.now(timezone.utc)]),
+        ("naive_time", ["2026-03-01T08:00:00.1234567", datetime.now(UTC)]),
         ("time", ["2026-03-01T08:00", "2026-03-01T08:00+24:00"]),
         ("duration", ["P", "PT", "P1M"]),
     ],

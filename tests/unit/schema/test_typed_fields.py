@@ -1,9 +1,7 @@
 """Typed handles treat the names and values of fields as the model does."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal
 from typing import Annotated
 from uuid import UUID
@@ -18,7 +16,7 @@ pydantic = pytest.importorskip("pydantic")
 typing_extensions = pytest.importorskip("typing_extensions")
 BaseModel, Field = pydantic.BaseModel, pydantic.Field
 
-AT = datetime(2022, 1, 1, tzinfo=timezone.utc)
+AT = datetime(2022, 1, 1, tzinfo=UTC)
 TEXT = "2022-01-01T00:00:00Z"
 
 
@@ -130,7 +128,7 @@ def test_bound_of_another_kind_is_rejected(make):
             pages.count({name: {"$gt": bound}})
     for name in ("local", "day"):
         with pytest.raises(QueryError, match="requires a (NaiveDatetime|date), got"):
-            pages.count({name: {"$gt": datetime(2022, 1, 1, 5, tzinfo=timezone.utc)}})
+            pages.count({name: {"$gt": datetime(2022, 1, 1, 5, tzinfo=UTC)}})
 
 
 def test_validator_that_changes_its_own_result_is_not_applied_to_an_update(make):

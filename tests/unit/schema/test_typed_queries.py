@@ -1,8 +1,6 @@
 """Queries on values that a typed collection stores as strings are right or rejected."""
 
-from __future__ import annotations
-
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from ipaddress import IPv4Address
 from pathlib import Path
@@ -16,7 +14,7 @@ from velocity import QueryError
 pydantic = pytest.importorskip("pydantic")
 
 Stamp = Annotated[datetime, pydantic.PlainSerializer(lambda at: int(at.timestamp()))]
-AT = datetime(2024, 1, 1, tzinfo=timezone.utc)
+AT = datetime(2024, 1, 1, tzinfo=UTC)
 ONE = Decimal(1)
 
 

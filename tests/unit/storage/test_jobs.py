@@ -1,7 +1,5 @@
 """Changes of definitions on SQLite, whose owners are stopped, killed and interrupted."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

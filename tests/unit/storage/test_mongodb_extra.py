@@ -1,7 +1,5 @@
 """The MongoDB backend without its driver."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

@@ -1,7 +1,5 @@
 """StorageBackend: races that are forced at its primitives, expiry, stamps and stored bytes."""
 
-from __future__ import annotations
-
 import gc
 import sys
 import time

@@ -1,10 +1,8 @@
 """Five-field cron expressions, against a daemon that looks at the clock every minute."""
 
-from __future__ import annotations
-
 import calendar
 import random
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -12,7 +10,7 @@ import pytest
 from velocity import QueryError
 from velocity.py.values.cron import parse
 
-UTC, MINUTE = timezone.utc, timedelta(minutes=1)
+UTC, MINUTE = UTC, timedelta(minutes=1)
 RANGES = (0, 59), (0, 23), (1, 31), (1, 12), (0, 7)
 CHANGES = [
     ("UTC", "2024-02-29T00:00"),

@@ -1,8 +1,6 @@
 """Equality in the Python layer agrees with the core's, as used by compare-and-swap."""
 
-from __future__ import annotations
-
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
 
@@ -10,7 +8,7 @@ import velocity
 from velocity.py.values.equality import copied, fields_match, values_equal
 
 NAN = float("nan")
-NOON = datetime(2024, 1, 1, 12, tzinfo=timezone.utc)
+NOON = datetime(2024, 1, 1, 12, tzinfo=UTC)
 PAIRS = [
     (1, 1.0, True),
     (2**53 + 1, float(2**53), False),

@@ -1,7 +1,5 @@
 """Generated ids: their format, their order, and uniqueness across threads and forks."""
 
-from __future__ import annotations
-
 import threading
 import time
 

@@ -1,7 +1,5 @@
 """Decides whether the event loop may read the arguments of a call."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

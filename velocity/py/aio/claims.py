@@ -1,26 +1,22 @@
 """Completes a claim whose task is cancelled, so that what it has claimed is not lost."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from velocity.py.runtime.threads import no_op
 
-T = TypeVar("T")
 
-
-class _UncancellableTask(asyncio.Task[T]):
+class _UncancellableTask[T](asyncio.Task[T]):
     """A task that also survives a shutdown that cancels all tasks, such as that of asyncio.run."""
 
     def cancel(self, msg: Any = None) -> bool:
         return False
 
 
-async def _run_to_end(
+async def _run_to_end[T](
     call: Callable[[], Awaitable[T]], stop: Callable[[], object] = no_op
 ) -> tuple[asyncio.Task[T], asyncio.CancelledError | None]:
     """Return the finished task of a call, and the caller's cancellation during it, if any."""
@@ -38,7 +34,7 @@ async def _run_to_end(
     return running, cancellation
 
 
-async def revocable_claim(
+async def revocable_claim[T](
     claim: Callable[[], Awaitable[T]],
     stop: Callable[[], object] = no_op,
     undo: Callable[[T], Awaitable[object]] | None = None,
@@ -55,7 +51,7 @@ async def revocable_claim(
     raise cancellation
 
 
-async def uninterrupted_claim(
+async def uninterrupted_claim[T](
     claim: Callable[[], Awaitable[T]], stop: Callable[[], object] = no_op
 ) -> T:
     """Run a claim to its end. If it returns a document, a cancellation takes effect at the task's

@@ -1,7 +1,5 @@
 """AsyncCluster: `db.cluster` of velocity.aio."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

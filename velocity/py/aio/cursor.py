@@ -1,20 +1,16 @@
 """A cursor for asyncio: `async for user in users.cursor()`. Batches are read on the executor."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable, Generator
-from typing import Any, TypeVar
+from typing import Any
 
 from velocity._core.errors import QueryError
 from velocity._core.reprs import ITERATE_ASYNC, lazy_repr
 from velocity.py.api.reads.cursor import Cursor, checked_size
 from velocity.py.runtime.runner import Runner
 
-T = TypeVar("T")
 
-
-class AsyncCursor(AsyncIterator[T]):
+class AsyncCursor[T](AsyncIterator[T]):
     """A `Cursor` for an `async for` loop, as returned by `AsyncCollection.cursor`.
 
     The query starts when the cursor is first read, awaited, or entered with `async with`. If a task

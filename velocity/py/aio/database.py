@@ -15,7 +15,7 @@ from collections.abc import Awaitable, Callable, Generator, Mapping
 from contextlib import suppress
 from datetime import datetime, timedelta
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, ParamSpec, Protocol, TypeVar, cast, overload
+from typing import TYPE_CHECKING, Any, Protocol, cast, overload
 
 from velocity._core.document import Document
 from velocity._core.engine import WouldBlock, close_block
@@ -49,7 +49,6 @@ from velocity.py.api.from_url import from_url as sync_from_url
 from velocity.py.api.memoized.decorator import memoize as _memoize
 from velocity.py.api.methods import Timeout
 from velocity.py.api.open import open as sync_open
-from velocity.py.api.queue.defaults import Body
 from velocity.py.api.queue.queue import Queue
 from velocity.py.api.transactions.retries import Retries
 from velocity.py.api.transactions.transaction import Transaction
@@ -71,10 +70,6 @@ if TYPE_CHECKING:
     from velocity.py.aio.replicated import ReplicatedRunner
     from velocity.py.cluster.replicated import ReplicatedCollection
 
-P = ParamSpec("P")
-T = TypeVar("T")
-D = TypeVar("D")
-
 
 # The types of wrapped methods with overloads, of which a ParamSpec captures only the first.
 class Get(Protocol):
@@ -83,7 +78,9 @@ class Get(Protocol):
         self, id: str, default: None = None, *, consistency: Level = None
     ) -> Document | None: ...
     @overload
-    async def __call__(self, id: str, default: D, *, consistency: Level = None) -> Document | D: ...
+    async def __call__[D](
+        self, id: str, default: D, *, consistency: Level = None
+    ) -> Document | D: ...
 
 
 class GetByName(Protocol):
@@ -92,7 +89,7 @@ class GetByName(Protocol):
         self, collection: str, id: str, default: None = None, *, consistency: Level = None
     ) -> Document | None: ...
     @overload
-    async def __call__(
+    async def __call__[D](
         self, collection: str, id: str, default: D, *, consistency: Level = None
     ) -> Document | D: ...
 
@@ -101,21 +98,21 @@ class GetInTransaction(Protocol):
     @overload
     async def __call__(self, collection: str, id: str, default: None = None) -> Document | None: ...
     @overload
-    async def __call__(self, collection: str, id: str, default: D) -> Document | D: ...
+    async def __call__[D](self, collection: str, id: str, default: D) -> Document | D: ...
 
 
 class Pop(Protocol):
     @overload
     async def __call__(self, id: str) -> Document: ...
     @overload
-    async def __call__(self, id: str, default: D) -> Document | D: ...
+    async def __call__[D](self, id: str, default: D) -> Document | D: ...
 
 
 class PopByName(Protocol):
     @overload
     async def __call__(self, collection: str, id: str) -> Document: ...
     @overload
-    async def __call__(self, collection: str, id: str, default: D) -> Document | D: ...
+    async def __call__[D](self, collection: str, id: str, default: D) -> Document | D: ...
 
 
 class AsyncCollection(AsyncCollectionBase[Collection]):
@@ -245,7 +242,7 @@ class AsyncReplicatedCollection(AsyncCollection):
             runner.calls_left -= 1
             try:
                 return runner.local.get(id, default)
-            except (WouldBlock, DatabaseClosedError):
+            except WouldBlock, DatabaseClosedError:
                 pass
         return await runner.read("get", (id, default), {})
 
@@ -307,7 +304,7 @@ class AsyncTransaction(AsyncWrapper[Transaction]):
     count = never_inline(Transaction.count)
     """Count the documents that match a filter. See `Transaction.count`."""
 
-    async def enqueue(
+    async def enqueue[T](
         self,
         queue: AsyncQueue[T],
         body: T,
@@ -474,7 +471,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
     @overload
     async def collection(self, name: str, type: None = None) -> AsyncCollection: ...
     @overload
-    async def collection(
+    async def collection[T](
         self,
         name: str,
         type: type[T],
@@ -514,7 +511,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         type: None = None,
     ) -> AsyncCollection: ...
     @overload
-    async def create_collection(
+    async def create_collection[T](
         self,
         name: str,
         schema: Schema | Mapping[str, Any] | None = None,
@@ -577,7 +574,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         """Begin a serializable transaction, for use in an `async with` block, without `await`."""
         return AsyncTransaction(self._sync.transaction(), self._runner)
 
-    async def run_transaction(
+    async def run_transaction[T](
         self,
         function: Callable[[AsyncTransaction], Awaitable[T]],
         *,
@@ -606,7 +603,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
                     await asyncio.shield(self._runner.wait(prepared._release))
             await asyncio.sleep(delay)
 
-    async def queue(
+    async def queue[Body = Any](
         self,
         name: str,
         *,
@@ -632,7 +629,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         )
         return await self._runner.wait(self._async_queue, queue)
 
-    def _async_queue(self, queue: Queue[Body]) -> AsyncQueue[Body]:
+    def _async_queue[Body](self, queue: Queue[Body]) -> AsyncQueue[Body]:
         """Wrap a queue. The first call imports modules."""
         jobs = _wrapped(queue.jobs, self._runner, self._loops)
         return AsyncQueue(queue, self._queue_runner, jobs)
@@ -803,7 +800,7 @@ class _Opening:
             await self._db.close()
 
 
-def _opens(make: Callable[P, VelocityDB]) -> Callable[P, _Opening]:
+def _opens[**P](make: Callable[P, VelocityDB]) -> Callable[P, _Opening]:
     """Return the asyncio version of a function that opens a database."""
 
     @functools.wraps(make)

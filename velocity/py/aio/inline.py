@@ -4,8 +4,6 @@ They run the ordinary methods. Where the core would wait for a lock or the disk,
 small bound, they raise WouldBlock instead, before any effect. The call is then made in a thread.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, NoReturn
 

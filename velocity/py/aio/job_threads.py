@@ -3,16 +3,12 @@
 Cancelling `asyncio.to_thread` does not stop its thread. So a supervisor must still kill it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from contextvars import ContextVar
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 # The unfinished calls of the job whose task, or a task that it has started, is running.
 job_calls: ContextVar[set[Future[Any]]] = ContextVar("job_calls")
@@ -21,7 +17,7 @@ job_calls: ContextVar[set[Future[Any]]] = ContextVar("job_calls")
 class JobExecutor(ThreadPoolExecutor):
     """A default executor for an event loop, which records its calls in `job_calls`."""
 
-    def submit(self, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
+    def submit[T](self, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
         call = super().submit(function, *args, **kwargs)
         if (calls := job_calls.get(None)) is not None:
             calls.add(call)

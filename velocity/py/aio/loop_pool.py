@@ -5,8 +5,6 @@ node, both share a multiplexed one. Every other call has a connection to itself:
 closing the connection cancels it, and a request mark describes only the latest request.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import weakref

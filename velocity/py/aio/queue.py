@@ -19,10 +19,7 @@ from typing import (
     TYPE_CHECKING,
     Any,
     Concatenate,
-    Generic,
     NoReturn,
-    ParamSpec,
-    TypeVar,
     cast,
     overload,
 )
@@ -50,7 +47,6 @@ from velocity.py.api.queue.arguments import (
     listed,
     unknown_claim_argument,
 )
-from velocity.py.api.queue.defaults import Body
 from velocity.py.api.queue.info import JobInfo
 from velocity.py.api.queue.job import Job
 from velocity.py.api.queue.lock import Lock
@@ -61,10 +57,6 @@ from velocity.py.runtime.runner import Runner
 if TYPE_CHECKING:
     from velocity.py.aio.database import AsyncCollection
 
-L = TypeVar("L", Job, Lock)
-P = ParamSpec("P")
-S = TypeVar("S")
-T = TypeVar("T")
 
 _allocate = object.__new__
 
@@ -92,7 +84,7 @@ def _release(jobs: list[Job]) -> None:
         job.release(keep_position=True)
 
 
-def _puts(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
+def _puts[S, **P, T](method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
     """Like `writes`, for `Queue.put`."""
 
     @forwarder
@@ -119,7 +111,7 @@ def _field(name: str) -> Any:
     return property(attrgetter(f"_sync.{name}"), doc=f"See `Job.{name}`.")
 
 
-class _Leased(AsyncWrapper[L]):
+class _Leased[L: (Job, Lock)](AsyncWrapper[L]):
     __slots__ = ()
 
     async def __aexit__(self, *error: Any) -> None:
@@ -128,7 +120,7 @@ class _Leased(AsyncWrapper[L]):
             await revocable_claim(partial(self._runner.wait, self._sync.__exit__, *error))
 
 
-class AsyncJob(_Leased[Job], Generic[Body]):
+class AsyncJob[Body = Any](_Leased[Job]):
     """The asyncio version of `Job`, with the same attributes.
 
     An `async with` block settles it as a `with` block does, and releases it if the task is
@@ -185,7 +177,7 @@ class AsyncJob(_Leased[Job], Generic[Body]):
     """Begin a new lease from now. See `Job.extend`."""
 
 
-class AsyncQueue(AsyncWrapper[Queue], Generic[Body]):
+class AsyncQueue[Body = Any](AsyncWrapper[Queue]):
     """The asyncio version of `Queue`, as returned by `await db.queue(name)`.
 
     A claim that is cancelled releases any job that it got.

@@ -4,8 +4,6 @@ A call uses a thread only to connect, to recover from a failure, or to encode or
 message. Its request (rpc/requests.py) and its retry policy are those of the blocking client.
 """
 
-from __future__ import annotations
-
 import time
 from asyncio import CancelledError, get_running_loop
 from collections.abc import Awaitable

@@ -4,8 +4,6 @@ Writes by id and small reads need no thread. Any number of tasks can therefore h
 flight, and share entries of the Raft log and read barriers.
 """
 
-from __future__ import annotations
-
 from asyncio import sleep
 from collections.abc import Awaitable
 from contextlib import suppress
@@ -85,7 +83,7 @@ class ReplicatedRunner(Runner):
                 if name == "find":
                     return self._find(args, kwargs)
                 return getattr(self.local, name)(*args, **kwargs)
-        except (WouldBlock, DatabaseClosedError):
+        except WouldBlock, DatabaseClosedError:
             pass
         scope = RequestScope()
         scope.synced = synced

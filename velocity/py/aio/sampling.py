@@ -1,7 +1,5 @@
 """Makes the checks of api/checks/sampling.py without blocking the event loop."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable
 from typing import Any
 

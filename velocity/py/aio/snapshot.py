@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Generator
-from typing import TYPE_CHECKING, Any, TypeVar, overload
+from typing import TYPE_CHECKING, Any, overload
 
 from velocity._core.errors import DatabaseClosedError
 from velocity.py.aio.typed import AsyncTypedCollection
@@ -14,8 +14,6 @@ from velocity.py.runtime.runner import Runner
 
 if TYPE_CHECKING:
     from velocity.py.aio.database import AsyncCollection
-
-T = TypeVar("T")
 
 
 class AsyncSnapshot:
@@ -77,7 +75,7 @@ class AsyncSnapshot:
     @overload
     async def collection(self, name: str, type: None = None) -> AsyncCollection: ...
     @overload
-    async def collection(
+    async def collection[T](
         self,
         name: str,
         type: type[T],

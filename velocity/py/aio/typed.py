@@ -11,7 +11,7 @@ import asyncio
 import copy
 from collections.abc import AsyncIterator, Callable, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Concatenate, overload
 
 from velocity._core.document import Document
 from velocity._core.engine import QueryResult, WouldBlock, check_write
@@ -48,13 +48,6 @@ if TYPE_CHECKING:
     from velocity.py.records.change_event import ChangeEvent
     from velocity.py.runtime.runner import Runner
 
-D = TypeVar("D")
-P = ParamSpec("P")
-R = TypeVar("R")
-S = TypeVar("S")
-Sync = TypeVar("Sync", bound=TypedDocuments[Any], covariant=True)
-T = TypeVar("T")
-
 
 def _plan(name: str, convert: Any, /, *args: Any, **options: Any) -> tuple[Any, ...]:
     """Replaces TypedDocuments._call."""
@@ -66,7 +59,7 @@ def _plan_steps(write: Callable[[], Any]) -> tuple[Any, ...]:
     return None, write, (), {}
 
 
-def _unless_on_loop(read: Callable[[str], R], id: str) -> R:
+def _unless_on_loop[R](read: Callable[[str], R], id: str) -> R:
     """Replaces TypedDocuments._read_stored. The pairs of `put_many` are built in a thread."""
     try:
         asyncio.get_running_loop()
@@ -87,7 +80,7 @@ async def _without_warnings(call: Callable[..., Any], /, *args: Any, **kwargs: A
     return await call(*args, **kwargs)
 
 
-def _forwards(method: Callable[Concatenate[S, P], R]) -> Async[S, P, R]:
+def _forwards[S, **P, R](method: Callable[Concatenate[S, P], R]) -> Async[S, P, R]:
     """Wrap a method that makes one untyped call, or a claim."""
     name = method.__name__
 
@@ -98,7 +91,7 @@ def _forwards(method: Callable[Concatenate[S, P], R]) -> Async[S, P, R]:
     return copy_metadata(call, method)
 
 
-class AsyncTypedDocuments(AsyncWrapper[Sync], Generic[Sync, T]):
+class AsyncTypedDocuments[Sync: TypedDocuments[Any], T](AsyncWrapper[Sync]):
     """The methods that a collection and a transaction have in common."""
 
     __slots__ = ("_checks", "_planner", "type")
@@ -144,7 +137,7 @@ class AsyncTypedDocuments(AsyncWrapper[Sync], Generic[Sync, T]):
     @overload
     async def get(self, id: Id, default: None = None, *, consistency: Level = None) -> T | None: ...
     @overload
-    async def get(self, id: Id, default: D, *, consistency: Level = None) -> T | D: ...
+    async def get[D](self, id: Id, default: D, *, consistency: Level = None) -> T | D: ...
     async def get(self, id: Id, default: Any = None, *, consistency: Level = None) -> Any:
         """Return the instance with this id, or `default`. See `TypedCollection.get`."""
         return await self._forward("get", id, default, consistency=consistency)
@@ -175,7 +168,7 @@ class AsyncTypedDocuments(AsyncWrapper[Sync], Generic[Sync, T]):
     """Count the documents that match a filter. See `TypedCollection.count`."""
 
 
-class AsyncTypedTransaction(AsyncTypedDocuments[TypedTransaction[T], T]):
+class AsyncTypedTransaction[T](AsyncTypedDocuments[TypedTransaction[T], T]):
     """The asyncio version of `TypedTransaction`, from `AsyncTypedCollection.in_transaction`."""
 
     __slots__ = ("_transaction",)
@@ -198,7 +191,7 @@ class AsyncTypedTransaction(AsyncTypedDocuments[TypedTransaction[T], T]):
         return bool(await self._forward("contains", id))
 
 
-class AsyncTypedWatch(AsyncIterator[TypedChangeEvent[T]]):
+class AsyncTypedWatch[T](AsyncIterator[TypedChangeEvent[T]]):
     """An `AsyncWatch` that yields `TypedChangeEvent` objects, from `AsyncTypedCollection.watch`."""
 
     __repr__ = lazy_repr("aio.AsyncTypedWatch", ITERATE_ASYNC)
@@ -236,7 +229,7 @@ class AsyncTypedWatch(AsyncIterator[TypedChangeEvent[T]]):
         await self._watch.close()
 
 
-class AsyncTypedCollection(
+class AsyncTypedCollection[T](
     AsyncTypedDocuments[TypedCollection[T], T], AsyncCollectionBase[TypedCollection[T]]
 ):
     """The asyncio version of `TypedCollection`.
@@ -309,11 +302,11 @@ class AsyncTypedCollection(
     @overload
     async def pop(self, key: Id) -> T: ...
     @overload
-    async def pop(self, key: Id, default: D) -> T | D: ...
+    async def pop[D](self, key: Id, default: D) -> T | D: ...
     @overload
     async def pop(self, *, id: Id) -> T: ...
     @overload
-    async def pop(self, *, id: Id, default: D) -> T | D: ...
+    async def pop[D](self, *, id: Id, default: D) -> T | D: ...
     @forwarder
     async def pop(self, key: Id = REQUIRED, default: Any = REQUIRED, *, id: Id = REQUIRED) -> Any:
         """Atomically delete a document and return its instance. See `TypedCollection.pop`."""

@@ -8,15 +8,12 @@ A wait cannot take on more keys, and interrupting it costs a client its connecti
 keys keep finding all threads in use, the last thread makes brief waits, which need no interruption.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import threading
 import time
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Iterable
-from typing import TypeVar
 from weakref import WeakValueDictionary
 
 from velocity._core.engine import after_fork, detect_fork
@@ -24,7 +21,6 @@ from velocity._core.limits import Limits
 from velocity.py.api.queue.state import QueueState
 from velocity.py.runtime.runner import Runner
 
-T = TypeVar("T")
 # Blocks until a time of the monotonic clock, or until it can return keys that are worth an attempt.
 # It gets the keys in groups, one for each task, and need not distinguish those of a group.
 Block = Callable[[QueueState, list[list[str]], float, Limits], list[str]]
@@ -86,7 +82,7 @@ class Waiters:
     def __contains__(self, key: str) -> bool:
         return key in self._by_key
 
-    async def until(
+    async def until[T](
         self, attempt: Callable[[], Awaitable[list[T]]], keys: Iterable[str], end: float
     ) -> list[T]:
         """Make an attempt after each offer. Return the first result that is not empty, if any."""

@@ -5,8 +5,6 @@ threads, so the watch has its own thread. All waiting tasks share one future, wh
 completes. A watch that already receives its changes in the background needs no such thread.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import threading

@@ -8,14 +8,12 @@ the event loop if the runner can do that, and otherwise runs in a thread.
 A task yields to the loop only before an inline call, so a cancellation never follows its effect.
 """
 
-from __future__ import annotations
-
 import inspect
 from asyncio import sleep
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Iterator
 from contextlib import suppress
 from functools import partial
-from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
+from typing import Any, Concatenate
 
 from velocity._core.engine import WouldBlock, check_write, without_commit_wait
 from velocity._core.limits import Limits
@@ -39,22 +37,16 @@ from velocity.py.records.index_info import IndexInfo
 from velocity.py.runtime.runner import Runner
 from velocity.py.schema.definition import Schema
 
-C = TypeVar("C", bound=Collection | TypedCollection[Any], covariant=True)
-F = TypeVar("F", bound=Callable[..., Any])
-P = ParamSpec("P")
-T = TypeVar("T")
-S = TypeVar("S", covariant=True)
-
 SCAN_BURST = 256  # documents that a scan yields before other tasks get to run
 
 _DOCUMENT_WRITES = {name for name, method in METHODS.items() if method.writes_documents}
 CLAIMS = method_names(claims=True)
 _CHECKED = _DOCUMENT_WRITES | CHECKS.keys()
 
-Async = Callable[Concatenate["AsyncWrapper[S]", P], Coroutine[Any, Any, T]]
+type Async[S, **P, T] = Callable[Concatenate["AsyncWrapper[S]", P], Coroutine[Any, Any, T]]
 
 
-class AsyncWrapper(Generic[S]):
+class AsyncWrapper[S]:
     """A synchronous object and the runner of its calls."""
 
     __slots__ = ("_checks_filters", "_runner", "_sync")
@@ -65,7 +57,7 @@ class AsyncWrapper(Generic[S]):
         self._checks_filters = not isinstance(sync, Collection) or sync._native_types
 
 
-class AsyncCollectionBase(AsyncWrapper[C], PymongoRemedies):
+class AsyncCollectionBase[C: Collection | TypedCollection[Any]](AsyncWrapper[C], PymongoRemedies):
     """The members that typed and untyped collections have in common."""
 
     __slots__ = ()
@@ -125,7 +117,7 @@ class AsyncCollectionBase(AsyncWrapper[C], PymongoRemedies):
         return await self._runner.wait(lambda: self._sync.indexes)
 
 
-def _bound_method(
+def _bound_method[S, **P, T](
     wrapper: AsyncWrapper[S], method: Callable[Concatenate[S, P], T]
 ) -> Callable[P, T]:
     """Look up the method by name on the synchronous object, whose class may override it."""
@@ -133,7 +125,7 @@ def _bound_method(
     return bound
 
 
-def copy_metadata(call: F, method: Any) -> F:
+def copy_metadata[F: Callable[..., Any]](call: F, method: Any) -> F:
     """Give a wrapper the name, docstring and signature of the wrapped method."""
     call.__name__ = call.__qualname__ = method.__name__
     call.__doc__ = inspect.getdoc(method)
@@ -184,7 +176,9 @@ def _run_claim(
     return uninterrupted_claim(claim, limits.cancel)
 
 
-def _inline_first(method: Callable[Concatenate[S, P], T], may_wait: str | None) -> Async[S, P, T]:
+def _inline_first[S, **P, T](
+    method: Callable[Concatenate[S, P], T], may_wait: str | None
+) -> Async[S, P, T]:
     """`may_wait` names the runner's flag for a call by id, whose positional arguments are small."""
     name = method.__name__
     run, is_query = _run_claim if name in CLAIMS else _run, name in QUERIES
@@ -233,19 +227,19 @@ def exit_inline(wrapper: AsyncWrapper[Any], *error: Any) -> bool:
     return True
 
 
-def reads(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
+def reads[S, **P, T](method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
     return _inline_first(method, "reads_may_wait")
 
 
-def writes(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
+def writes[S, **P, T](method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
     return _inline_first(method, "writes_may_wait")
 
 
-def inline_if_small(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
+def inline_if_small[S, **P, T](method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
     return _inline_first(method, None)
 
 
-def never_inline(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
+def never_inline[S, **P, T](method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
     name = method.__name__
     run = _run_claim if name in CLAIMS else _run
 
@@ -261,7 +255,7 @@ def never_inline(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
     return copy_metadata(call, method)
 
 
-def by_name(
+def by_name[**P, T](
     general: Callable[Concatenate[Any, str, P], Coroutine[Any, Any, T]],
 ) -> ByName[P, Coroutine[Any, Any, T]]:
     """Run a database's method on the named collection's wrapper, if that is known to be current."""
@@ -279,7 +273,7 @@ def by_name(
     return call  # type: ignore[return-value]  # the bound method has this type
 
 
-def lists(
+def lists[S, **P, T](
     method: Callable[Concatenate[S, P], Iterable[T]],
 ) -> Async[S, P, list[T]]:
     """Wrap a method that returns a view, reading the view into a list."""
@@ -293,7 +287,7 @@ def lists(
     return copy_metadata(call, method)
 
 
-def scans(
+def scans[S, **P, T](
     method: Callable[Concatenate[S, P], Iterator[T]],
 ) -> Callable[Concatenate[AsyncWrapper[S], P], AsyncIterator[T]]:
     """Wrap a scan as an asynchronous iterator."""
@@ -316,7 +310,7 @@ async def streamed(scan: Any, runner: Runner) -> AsyncIterator[Any]:
             yield item
 
 
-def cursors(
+def cursors[S, **P, T](
     method: Callable[Concatenate[S, P], Cursor[T]],
 ) -> Callable[Concatenate[AsyncWrapper[S], P], AsyncCursor[T]]:
     """Wrap a cursor as an asynchronous iterator."""
@@ -335,7 +329,7 @@ def cursors(
     return copy_metadata(call, method)
 
 
-def watches(
+def watches[S, **P](
     method: Callable[Concatenate[S, P], Watch],
 ) -> Callable[Concatenate[AsyncWrapper[S], P], AsyncWatch]:
     """Wrap a watch as an asynchronous iterator."""

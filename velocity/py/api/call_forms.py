@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import wraps
-from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import check_write
 from velocity._core.errors import DuplicateKeyError, NotFoundError
@@ -25,8 +25,6 @@ if TYPE_CHECKING:
 else:
     filtered_writes = Deferred(globals(), "velocity.py.api.writes.filtered_writes")
 
-P = ParamSpec("P")
-T = TypeVar("T")
 
 _TAKE_PAIRS = method_names(by_id="many", access=Access.WRITE, removes=False)
 
@@ -40,7 +38,7 @@ def is_plain(name: str, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> boo
     return "batch_size" not in kwargs
 
 
-def accepts_mapping(method: Callable[P, T]) -> Callable[P, T]:
+def accepts_mapping[**P, T](method: Callable[P, T]) -> Callable[P, T]:
     """Let a method that takes `pairs` take a mapping instead."""
     run: Callable[..., T] = method
 
@@ -55,7 +53,7 @@ def accepts_mapping(method: Callable[P, T]) -> Callable[P, T]:
     return wrapper
 
 
-def accepts_batch_size(method: Callable[P, int]) -> Callable[P, int]:
+def accepts_batch_size[**P](method: Callable[P, int]) -> Callable[P, int]:
     """Implement the `batch_size` argument of a write by filter, which does not receive it."""
     run: Callable[..., int] = method
     name = method.__name__
@@ -75,7 +73,7 @@ def accepts_batch_size(method: Callable[P, int]) -> Callable[P, int]:
     return wrapper
 
 
-def accepts_upsert(update: Callable[P, int]) -> Callable[P, int]:
+def accepts_upsert[**P](update: Callable[P, int]) -> Callable[P, int]:
     """Implement the `upsert` argument of `update`, which does not receive it."""
     run: Callable[..., int] = update
 

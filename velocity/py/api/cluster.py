@@ -1,7 +1,5 @@
 """`db.cluster`: cluster status and membership, on a node or through a client."""
 
-from __future__ import annotations
-
 import secrets
 import threading
 from collections.abc import Callable

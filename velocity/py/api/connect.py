@@ -1,7 +1,5 @@
 """connect: opens a database by address or URL."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import replace
 

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from datetime import timedelta
 from functools import partial
-from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, ParamSpec, TypeVar, cast, overload
+from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, cast, overload
 
 from velocity._core.engine import CASResult, QueryResult, begin_transaction
 from velocity._core.errors import (
@@ -46,7 +46,6 @@ if TYPE_CHECKING:
     import dataclasses
 
     from velocity.py.api.cluster import Cluster
-    from velocity.py.api.queue.defaults import Body
     from velocity.py.api.queue.lock import Lock
     from velocity.py.api.queue.queue import Queue
     from velocity.py.api.reads import snapshot
@@ -71,13 +70,13 @@ else:
     snapshot = Deferred(globals(), "velocity.py.api.reads.snapshot")
     transaction = Deferred(globals(), "velocity.py.api.transactions.transaction")
 
-P = ParamSpec("P")
-T = TypeVar("T")
 
 SUGGESTIONS_MAX = 100  # with more collections than this, a failed lookup suggests no name
 
 
-def _by_name(method: Callable[Concatenate[Collection, P], T]) -> NamedMethod[VelocityDB, P, T]:
+def _by_name[**P, T](
+    method: Callable[Concatenate[Collection, P], T],
+) -> NamedMethod[VelocityDB, P, T]:
     """Wrap a method of Collection as a database method that takes the collection's name first."""
     name = method.__name__
 
@@ -217,7 +216,7 @@ class VelocityDB:
         type: None = None,
     ) -> Collection: ...
     @overload
-    def create_collection(
+    def create_collection[T](
         self,
         name: str,
         schema: Schema | Mapping[str, Any] | None = None,
@@ -350,7 +349,7 @@ class VelocityDB:
     @overload
     def collection(self, name: str, type: None = None) -> Collection: ...
     @overload
-    def collection(
+    def collection[T](
         self,
         name: str,
         type: type[T],
@@ -547,7 +546,7 @@ class VelocityDB:
         self._check_open()
         return transaction.Transaction(self)
 
-    def run_transaction(
+    def run_transaction[T](
         self,
         function: Callable[[Transaction], T],
         *,
@@ -659,7 +658,7 @@ class VelocityDB:
 
     # --- queues and locks ---
 
-    def queue(
+    def queue[Body = Any](
         self,
         name: str,
         *,

@@ -1,7 +1,5 @@
 """from_url: opens any database from one string, as frameworks configure their backends."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 from urllib.parse import unquote

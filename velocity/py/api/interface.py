@@ -10,7 +10,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Generator, Iterable, Mapping, Sequence, Set
 from contextlib import AbstractContextManager, nullcontext
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from velocity._core.document import Document
 from velocity._core.foreign import plain
@@ -30,7 +30,6 @@ if TYPE_CHECKING:
     from velocity.py.language.aggregate.registry import Stage
     from velocity.py.records.search_hit import SearchHit
 
-T = TypeVar("T")
 SearchFields = str | Iterable[str] | Mapping[str, float] | None
 
 
@@ -115,7 +114,7 @@ class Handle(PymongoRemedies, ABC):
         """Convert foreign values to those that this collection holds."""
         return plain(value, self._backend.default, self._native_types)
 
-    def _plain(self, argument: T) -> T:
+    def _plain[T](self, argument: T) -> T:
         """Convert the values in a filter or a projection. Return anything else for validation."""
         if isinstance(argument, Mapping):
             argument = self._converted(argument)
@@ -152,7 +151,7 @@ class QueryExecutor(Handle):
 
     def _stream_for(
         self, fields: Any, filter: Mapping[str, Any], order: Sort, skip: int, limit: int | None
-    ) -> Generator[Document, None, None]:
+    ) -> Generator[Document]:
         """Like `_find_for`, for a cursor."""
         return self._stream("cursor", filter, order, skip, limit)
 
@@ -164,7 +163,7 @@ class QueryExecutor(Handle):
         skip: int = 0,
         limit: int | None = None,
         names: Set[str] | None = None,
-    ) -> Generator[Document, None, None]:
+    ) -> Generator[Document]:
         """Yield the result of a query for the method `call`, which needs no list of it. With
         `names`, the documents may lack all other fields."""
         collection = cast("Collection", self)
@@ -176,7 +175,7 @@ class QueryExecutor(Handle):
         """Return the result of a query if it is small and has a cached plan, or else None."""
         return None
 
-    def _repeatable(self, read: Callable[[], T]) -> T:
+    def _repeatable[T](self, read: Callable[[], T]) -> T:
         """Enclose the uses of `_stream` and `_push_down`. A backend that cannot finish one may
         call `read` again, so it must write nothing before they have ended."""
         return read()
@@ -207,7 +206,7 @@ class QueryExecutor(Handle):
     def _project(self, document: Document, project: Project) -> Document:
         return part_of(document, project)
 
-    def _timed(self, name: str, run: Callable[[Any], T], query: Any) -> T:
+    def _timed[T](self, name: str, run: Callable[[Any], T], query: Any) -> T:
         """Return run(query), counted in the call statistics and the slow query log."""
         return run(query)
 

@@ -5,22 +5,17 @@ table. A method is reachable over the network only if it has a wire name here. W
 keyword arguments are stored in the Raft log and sent by released clients, so they never change.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import timedelta
 from enum import Enum
 from functools import partial, wraps
-from typing import Any, Literal, NamedTuple, ParamSpec, TypeVar
+from typing import Any, Literal, NamedTuple
 
 from velocity._core.engine import check_write
 from velocity._core.limits import Limits
 from velocity._core.usage import forwarder
 from velocity.py.api.checks.usage import check_query, checks_arguments, query_of, register_query
 from velocity.py.records.frozen import frozen_dataclass
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 Timeout = float | timedelta | None
 
@@ -395,7 +390,7 @@ class Call(NamedTuple):
         return self.function(self.handle, *self.args, **self.kwargs)
 
 
-def intercepted(function: Callable[P, T]) -> Callable[P, T]:
+def intercepted[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     """Mark a method of the table whose calls go through the handle's `_intercept`, unless the
     handle's `_intercepts` is false.
 

@@ -4,8 +4,6 @@ They import `api`, so it can import them only on first use, and import-linter do
 No other module of `api` names a higher layer.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity.py.runtime.deferred import import_module

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Concatenate, Protocol, overload
 
 if TYPE_CHECKING:
     import inspect
@@ -11,19 +11,14 @@ if TYPE_CHECKING:
     from velocity._core.document import Document
     from velocity.py.api.collection import Level
 
-D = TypeVar("D")
-P = ParamSpec("P")
-R = TypeVar("R", covariant=True)
-S = TypeVar("S")
 
-
-class ByName(Protocol[P, R]):
+class ByName[**P, R](Protocol):
     """A bound method whose first argument, a collection's name, may be given as a keyword."""
 
     def __call__(self, collection: str, *args: P.args, **kwargs: P.kwargs) -> R: ...
 
 
-class NamedMethod(Generic[S, P, R]):
+class NamedMethod[S, **P, R]:
     """The function of such a method in the class S. Only type checkers use this class."""
 
     @overload
@@ -43,7 +38,7 @@ class GetByName(Protocol):
         self, collection: str, id: str, default: None = None, *, consistency: Level = None
     ) -> Document | None: ...
     @overload
-    def __call__(
+    def __call__[D](
         self, collection: str, id: str, default: D, *, consistency: Level = None
     ) -> Document | D: ...
 
@@ -52,7 +47,7 @@ class PopByName(Protocol):
     @overload
     def __call__(self, collection: str, id: str) -> Document: ...
     @overload
-    def __call__(self, collection: str, id: str, default: D) -> Document | D: ...
+    def __call__[D](self, collection: str, id: str, default: D) -> Document | D: ...
 
 
 class Described:

@@ -3,8 +3,6 @@
 A backup records the id of its base, but not its path, so the caller supplies the candidates.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ The core writes and reads the stream (docs/internals/formats.md). This module cr
 atomically.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import re

@@ -3,8 +3,6 @@
 The core salvages the data into a backup (salvage.h), which is then restored.
 """
 
-from __future__ import annotations
-
 import fcntl
 import gc
 import os
@@ -95,7 +93,7 @@ def _not_in_use(path: str) -> Iterator[None]:
     gc.collect()  # a handle may be in a reference cycle that the program has dropped
     try:
         directory = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         raise ConfigError(f"{path}: no database found") from None
     except OSError as error:
         reraise_interrupt(error)

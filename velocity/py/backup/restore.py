@@ -5,8 +5,6 @@ manifest last. Until the manifest is there the directory is not a database, and 
 starts from the beginning.
 """
 
-from __future__ import annotations
-
 import errno
 import json
 import os

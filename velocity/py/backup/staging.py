@@ -1,7 +1,5 @@
 """Staging: writes the backup of a database that is stored elsewhere, through a temporary engine."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager

@@ -1,7 +1,5 @@
 """verify: checks a data directory or a backup without modifying it."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Connection attempts: making several at once, and describing those that failed."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Sequence

@@ -4,8 +4,6 @@ Every request has an id, and only a reply with that id is accepted. The core may
 blocking mode, so any I/O in Python begins with `state.unblock`.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import struct

@@ -1,7 +1,5 @@
 """The connection on which a server keeps a client's cursor."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any

@@ -4,8 +4,6 @@ Nodes of release 0.1.0, and nodes whose cluster is still forming, report no clus
 taken for members of any cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import combinations
 from typing import NamedTuple

@@ -4,8 +4,6 @@ One thread sends all queued requests together, and another receives the replies.
 share few system calls and context switches, on both sides.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 
@@ -65,7 +63,7 @@ class ThreadConnection(Pipeline):
                 with self._lock:
                     frames = self.take_frames()
                 self.connection.write(frames)
-        except (OSError, VelocityError):
+        except OSError, VelocityError:
             self.stopping = True
         finally:
             self.connection.shut_down()  # the receiving thread then wakes all callers

@@ -4,8 +4,6 @@ A write is resent only with proof that it had no effect (docs/internals/wire-pro
 proofs). A connection reports a Failure, RetryPolicy chooses an Action, and recovery.py takes it.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 

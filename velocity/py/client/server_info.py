@@ -1,7 +1,5 @@
 """ServerInfo: the fields of a server's WELCOME, as described in docs/internals/wire-protocol.md."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 

@@ -4,17 +4,13 @@ A failure has an errno or a class of its own. A socket's timeout has neither, so
 converts it to SocketTimeout.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from velocity._core.interrupts import reraise_interrupt
 from velocity._core.waiting import steady_clock
 from velocity.py.runtime.threads import runs_signal_handlers
 from velocity.py.wire.frames import PeerClosed
-
-T = TypeVar("T")
 
 TIMED_OUT = "timed out"  # the argument of the socket module's TimeoutError
 TIMER_SLACK = 0.002  # seconds by which a timer may expire early
@@ -24,7 +20,7 @@ class SocketTimeout(TimeoutError):
     """The timeout of a client's socket has expired."""
 
 
-def timed(timeout: float | None, call: Callable[..., T], *args: Any) -> T:
+def timed[T](timeout: float | None, call: Callable[..., T], *args: Any) -> T:
     """Run a call that waits for a socket with this timeout. Raises SocketTimeout."""
     start = steady_clock()
     try:

@@ -1,7 +1,5 @@
 """Administrative operations on a node, for `db.cluster` and for clients."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import asdict
 from typing import Any

@@ -2,8 +2,6 @@
 threads. Its base class, in router.py, routes the calls.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import ExitStack
 from functools import partial

@@ -3,8 +3,6 @@
 Restoring it yields a standalone directory, which can become the first node of a cluster.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import tempfile

@@ -4,8 +4,6 @@ Its replicated collections move to the replica engine with their versions and ti
 dropped from the original engine only after the copy is complete.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from contextlib import closing

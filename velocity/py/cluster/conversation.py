@@ -1,7 +1,5 @@
 """The session in which a node keeps a cursor of its own process."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -5,8 +5,6 @@ majority, so a reservation may follow later. If a replicated collection has take
 the local one is renamed.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress

@@ -1,11 +1,9 @@
 """The monitoring and maintenance calls of a node, which cover all three of its engines."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
-from typing import Any, TypeVar
+from typing import Any
 
 from velocity._core.engine import Engine
 from velocity._core.errors import DatabaseClosedError, UnavailableError
@@ -23,8 +21,6 @@ from velocity.py.embedded.backend import EmbeddedAdmin
 from velocity.py.monitoring.alerts import clocks_alert, members_alert, memory_alert
 from velocity.py.records.results import Stats
 
-T = TypeVar("T")
-
 BARRIER_TIMEOUT = 0.8  # seconds; Kubernetes gives a probe one second by default
 
 
@@ -41,7 +37,7 @@ class NodeAdmin(EmbeddedAdmin):
     def engines(self) -> Sequence[Engine]:
         return (self._engine, *self._node.state.engines)
 
-    def _reading(self, function: Callable[..., T], *args: Any) -> T:
+    def _reading[T](self, function: Callable[..., T], *args: Any) -> T:
         """Return `function(*args)`, which uses the replica. A snapshot may replace that."""
         return self._node.replica.inspecting(lambda _: function(*args))
 

@@ -1,8 +1,6 @@
 """OfflineBackend: a node's directory that is opened without `cluster`. It is read-only, since the
 other nodes would miss any write."""
 
-from __future__ import annotations
-
 import math
 import os
 import time

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import wraps
 from threading import get_ident
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from velocity._core.document import Document
 from velocity._core.engine import JobWaiter, Renewer, check_write, queue_call_jobs
@@ -42,8 +42,6 @@ from velocity.py.embedded.queue import EngineJobStore
 if TYPE_CHECKING:
     from velocity.py.cluster.replicated import ReplicatedCollection
 
-T = TypeVar("T")
-Call = TypeVar("Call", bound=Callable[..., Any])
 
 CLAIM_GROWTH = 256  # bytes that a claim adds to a job and its indexes, at most
 CLAIMS_WHEN_FULL = 64  # a claim of this many jobs needs no free memory
@@ -73,7 +71,7 @@ class LegacyJobStore(JobStore):
             backend.writes.count += 1
 
 
-def _operation(call: Call) -> Call:
+def _operation[Call: Callable[..., Any]](call: Call) -> Call:
     """Leave a call to the LegacyJobStore while the cluster's protocol version lacks it."""
 
     @wraps(call)
@@ -123,7 +121,7 @@ class ReplicatedJobStore(RuledJobStore):
     def _catch_up(self) -> None:
         self._node.before_read(self._proposer.timeout)
 
-    def _read(self, function: Callable[[EmbeddedCollection], T]) -> T:
+    def _read[T](self, function: Callable[[EmbeddedCollection], T]) -> T:
         try:
             return self._node.replica.reading(lambda _: function(self.jobs._in_replica()))
         except NotFoundError:  # a client's collection may be newer than the replica

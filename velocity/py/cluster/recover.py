@@ -5,8 +5,6 @@ only member. An interrupted recovery thus leaves either the old member, or a nod
 complete log when it starts. In both cases the recovery can be repeated.
 """
 
-from __future__ import annotations
-
 import os
 import secrets
 from contextlib import closing

@@ -3,8 +3,6 @@
 The result must not be a member again, because it may lack votes and acknowledged entries.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Mapping, Sequence
@@ -64,7 +62,7 @@ def _replayed(
         if APPLIED not in CollectionBase(parts["replicated"], REPLICA_META):
             raise CorruptionError("the replica's position is lost")
         return stack.enter_context(replayed_copy(parts, work, skipping))
-    except (OSError, MemoryError):
+    except OSError, MemoryError:
         raise
     except (VelocityError, LookupError) as error:
         lost.append(f"any entries of the Raft log that the node had not applied: {error}")

@@ -8,8 +8,6 @@ An error that may depend on this machine ends the replay instead, since other no
 and acknowledged the call.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager

@@ -4,8 +4,6 @@ The members exchange the necessary reports directly, so these calls work on any 
 diverged one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

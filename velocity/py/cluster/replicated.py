@@ -175,7 +175,7 @@ class ReplicatedCollection(RpcCollection):
         self._node.before_read(self._backend.config.timeout)
         try:
             yield from self._in_replica()._candidate_ids(filter)
-        except (DatabaseClosedError, NotFoundError):  # the replica was replaced, or is behind
+        except DatabaseClosedError, NotFoundError:  # the replica was replaced, or is behind
             yield from super()._candidate_ids(filter)
 
     def _clear(self) -> None:

@@ -13,8 +13,6 @@ the part None is the local one, and `super()` calls it. The catalog of all other
 Raft log.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 from operator import itemgetter

@@ -1,7 +1,5 @@
 """The parts of a Raft log that its replay (replay.py) leaves out, and how they are reported."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

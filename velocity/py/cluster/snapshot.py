@@ -107,7 +107,7 @@ class NodeSnapshot(RpcSnapshot):
         try:
             with suppress(HistoryLostError):  # it was dropped later
                 self._in_replica(name)
-        except (ConsistencyError, NotFoundError):
+        except ConsistencyError, NotFoundError:
             return False
         return True
 

@@ -5,8 +5,6 @@ The part that goes through the Raft log is committed first. Once it has taken ef
 writes the rest.
 """
 
-from __future__ import annotations
-
 from itertools import groupby
 
 from velocity._core.errors import ConsistencyError

@@ -1,7 +1,5 @@
 """Statistics and health checks of a node, combined over its local and replicated engines."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import Any

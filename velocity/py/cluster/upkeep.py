@@ -1,8 +1,6 @@
 """The thread that takes the steps which have no caller: expiry, and the fill of an `evolve` whose
 node has failed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from velocity._core.errors import (
@@ -40,7 +38,7 @@ class Upkeep:
     def _expire(self) -> bool:
         try:
             return self._node.replica.has_expired() and steps.expire(self._proposer)
-        except (UnavailableError, DatabaseClosedError):  # the node reports its outages
+        except UnavailableError, DatabaseClosedError:  # the node reports its outages
             pass
         except (VelocityError, MemoryError) as error:
             logger.error("node %s cannot remove expired documents: %s", self._node.name, error)
@@ -60,14 +58,14 @@ class Upkeep:
         try:
             for name in self._node.replica.reading(_unfilled_collections):
                 yield from self._fill_one(name)
-        except (UnavailableError, DatabaseClosedError, NotFoundError):
+        except UnavailableError, DatabaseClosedError, NotFoundError:
             self._node.replica.steps.fills_due_at = steady_clock() + FILL_LEASE
 
     def _fill_one(self, name: str) -> Iterator[bool]:
         try:
             for _ in steps.fill(self._proposer, self._backend.collection(name)):
                 yield True
-        except (UnavailableError, DatabaseClosedError, NotFoundError):
+        except UnavailableError, DatabaseClosedError, NotFoundError:
             raise
         except VelocityError as error:  # as on a single server, it stays pending for `evolve`
             logger.warning("cannot apply the schema of collection %r: %s", name, error)

@@ -1,7 +1,5 @@
 """The ColonyOS database interface on VelocityDB: `ColonyOSAdapter`, its types and constants."""
 
-from __future__ import annotations
-
 from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.constants import (
     APPROVED,

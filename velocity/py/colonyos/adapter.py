@@ -1,7 +1,5 @@
 """ColonyOSAdapter, which combines the method groups of the ColonyOS database interface."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from velocity.py.api.database import VelocityDB

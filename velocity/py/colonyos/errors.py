@@ -1,7 +1,5 @@
 """The exception that the adapter adds to those of the database."""
 
-from __future__ import annotations
-
 from velocity._core.errors import VelocityError
 
 

@@ -1,7 +1,5 @@
 """Ids in the ColonyOS format: 256 bits as 64 lower-case hexadecimal digits."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 

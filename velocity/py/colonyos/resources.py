@@ -1,7 +1,5 @@
 """Converts CPU and memory amounts between the strings of conditions and the queue's numbers."""
 
-from __future__ import annotations
-
 import re
 from typing import NoReturn
 

@@ -1,7 +1,5 @@
 """Grant: gives a role to the clients of a server that present certain certificates or tokens."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, fields

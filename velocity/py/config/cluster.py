@@ -1,12 +1,10 @@
 """ClusterConfig and Member: the settings and the status of a cluster node."""
 
-from __future__ import annotations
-
 import importlib.util
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import MISSING, dataclass, field, fields
-from typing import Any, TypeVar
+from typing import Any
 
 from velocity._core.errors import ConfigError
 from velocity._core.suggestions import similar
@@ -16,8 +14,6 @@ from velocity.py.runtime.extras import missing_extra
 from velocity.py.tls.holder import Holder, node_at
 from velocity.py.wire.addresses import address_of
 from velocity.py.wire.values import encoded
-
-_Settings = TypeVar("_Settings", "ClusterConfig", TLSConfig)
 
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}", re.ASCII)
 METADATA_MAX = 16 << 10  # bytes
@@ -165,7 +161,9 @@ def cluster_setting(cluster: Any) -> ClusterConfig:
     return _from_mapping(ClusterConfig, cluster, "setting")
 
 
-def _from_mapping(kind: type[_Settings], settings: Mapping[str, Any], noun: str) -> _Settings:
+def _from_mapping[Settings: (ClusterConfig, TLSConfig)](
+    kind: type[Settings], settings: Mapping[str, Any], noun: str
+) -> Settings:
     """Return `kind(**settings)`. Raises ConfigError if a setting is unknown or missing."""
     known = {each.name: each for each in fields(kind)}
     for name in settings:

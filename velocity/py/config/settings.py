@@ -11,7 +11,7 @@ import os
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from enum import Enum
-from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
+from typing import TYPE_CHECKING, Any, NoReturn
 
 from velocity._core.errors import ConfigError
 from velocity._core.foreign import plain
@@ -28,7 +28,6 @@ if TYPE_CHECKING:
 else:
     cgroup = Deferred(globals(), "velocity.py.platform.cgroup")
 
-_E = TypeVar("_E", bound=Enum)
 
 FLUSH_INTERVAL_MAX = 86_400.0  # seconds: a day
 REPLICAS_MAX = 99
@@ -81,7 +80,7 @@ def _check_node_grants(grants: Sequence[Grant], cluster: ClusterConfig) -> None:
         )
 
 
-def _enum(kind: type[_E], name: str, value: object) -> _E:
+def _enum[E: Enum](kind: type[E], name: str, value: object) -> E:
     try:
         return kind(value)
     except ValueError:

@@ -1,7 +1,5 @@
 """Values that several settings share: paths, sizes such as "64MB", and the defaults of queues."""
 
-from __future__ import annotations
-
 import os
 import re
 from typing import NoReturn
@@ -37,7 +35,7 @@ def warn_of_unit(name: str, value: float, unit: str, size: float) -> None:
     """Log a warning if a number exceeds the machine's memory, which suggests the wrong unit."""
     try:
         memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
-    except (OSError, ValueError):  # the memory size is unavailable
+    except OSError, ValueError:  # the memory size is unavailable
         return
     if size > memory > 0:
         logger.warning(

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, closing
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from velocity._core.document import Document
 from velocity._core.engine import (
@@ -47,7 +47,6 @@ else:
     snapshot = Deferred(globals(), "velocity.py.embedded.snapshot")
     update_pipelines = Deferred(globals(), "velocity.py.embedded.update_pipelines")
 
-T = TypeVar("T")
 
 _SIBLINGS_MAX = 16  # handles that one handle keeps for its pipelines
 
@@ -161,7 +160,7 @@ class EmbeddedCollection(MatchWriter, EmbeddedQueries, Collection):  # type: ign
             project_in_place(documents, project)
         return documents
 
-    def _timed(self, name: str, run: Callable[[Any], T], query: Any) -> T:
+    def _timed[T](self, name: str, run: Callable[[Any], T], query: Any) -> T:
         result: T = monitored_query(self, name, run, query)
         return result
 

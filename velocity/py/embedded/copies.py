@@ -1,7 +1,5 @@
 """The hidden collections in which migrations build their converted copies."""
 
-from __future__ import annotations
-
 from velocity._core.engine import Engine
 from velocity._core.errors import SchemaError
 

@@ -53,7 +53,7 @@ def _skipped(collection: EmbeddedQueries, index: Index, parts: list[str]) -> lis
             value = None if value is MISSING else value
             groups.append({ID: value})
             low = index.key([value]) + AFTER
-    except (IndexGone, NotFoundError):  # the index was dropped, or has got a list
+    except IndexGone, NotFoundError:  # the index was dropped, or has got a list
         pass
     return None
 
@@ -73,5 +73,5 @@ def _scanned(
         evaluator.group(True, [], b"")
         evaluator.scan(collection._filter(filter) if filter else None, give_up)
         return evaluator.groups()
-    except (DeclinedError, UnsupportedError):
+    except DeclinedError, UnsupportedError:
         return None

@@ -90,7 +90,7 @@ def _prepare(collection: CollectionBase) -> None:
         if metadata.get("filling") and not _has_peers(collection):
             try:
                 _fill(collection)
-            except (MemoryLimitError, ReadOnlyError, SchemaError, UniqueError):
+            except MemoryLimitError, ReadOnlyError, SchemaError, UniqueError:
                 pass  # left pending for `evolve` or the next open
 
 

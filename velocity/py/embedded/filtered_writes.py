@@ -185,7 +185,7 @@ def _update_memory(
     try:
         fields = update.change().apply(document.fields, document.id)
         return update_memory(collection, document, fields)
-    except (QueryError, SchemaError):  # the write reports it, if the document still matches
+    except QueryError, SchemaError:  # the write reports it, if the document still matches
         return match_memory()
 
 

@@ -4,8 +4,6 @@ The core tails the log for documents (follow.h). This module does the part that 
 builds and drops indexes as the owner does. Each read-only database has one thread for both.
 """
 
-from __future__ import annotations
-
 import math
 import weakref
 from typing import Any

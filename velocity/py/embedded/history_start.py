@@ -4,8 +4,6 @@ The history of a migration's copy has an insert of every document, and none of t
 Its metadata therefore has the sequence number at which it replaced the original.
 """
 
-from __future__ import annotations
-
 from velocity._core.errors import HistoryLostError
 from velocity.py.embedded.metadata import Metadata, pack_definition, unpack
 

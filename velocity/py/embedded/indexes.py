@@ -239,7 +239,7 @@ def follow_indexes(collection: CollectionBase) -> bool:
             try:
                 if stored["name"] not in kept:
                     create_index(collection, *definition_of(stored))
-            except (MemoryLimitError, NotFoundError, SchemaError):
+            except MemoryLimitError, NotFoundError, SchemaError:
                 complete = False
         if obsolete or len(kept) < len(definitions):
             clear_plan_cache(collection)

@@ -15,8 +15,6 @@ Version 3 has `"native_types": True`, and may also have queue rules. The engine 
 to tell that the collection has native types.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

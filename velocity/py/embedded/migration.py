@@ -4,8 +4,6 @@ The copy is an ordinary collection with a reserved name (copies.py), so recovery
 read-only followers need no special case. One change of the manifest swaps it in.
 """
 
-from __future__ import annotations
-
 import secrets
 import sys
 from collections.abc import Callable, Iterator, Mapping

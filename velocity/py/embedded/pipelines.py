@@ -73,7 +73,7 @@ def _summary(
         if groups is None:
             run = NativeGroup(collection, native, foreign)
             groups = run.of_documents(input.documents(collection))
-    except (DeclinedError, UnsupportedError):
+    except DeclinedError, UnsupportedError:
         return None
     last = native.stages[-1]
     if groups is None or isinstance(last, Group):
@@ -134,7 +134,7 @@ def reshaped(
                     raise DeclinedError  # each call of Python would build the join's table again
                 yield from _in_python(native, batch[:taken]) if results is None else results
                 del batch[:taken], some[:taken]
-        except (DeclinedError, UnsupportedError):
+        except DeclinedError, UnsupportedError:
             break
     else:
         return
@@ -172,7 +172,7 @@ class NativeGroup:
                         self._add_declined(batch[:taken])
                     del batch[:taken], some[:taken]
             return self._groups()
-        except (DeclinedError, UnsupportedError):
+        except DeclinedError, UnsupportedError:
             return None
 
     def of_scan(self, filter: Any) -> list[Fields] | None:
@@ -182,7 +182,7 @@ class NativeGroup:
                 return None
             self.evaluator.scan(filter, self._add_scanned)
             return self._groups()
-        except (DeclinedError, UnsupportedError):
+        except DeclinedError, UnsupportedError:
             return None
 
     def _add_scanned(self, documents: list[Document]) -> None:

@@ -10,7 +10,7 @@ import sys
 from collections.abc import Callable, Generator, Iterator, Mapping, Set
 from itertools import chain, islice
 from operator import attrgetter
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from velocity._core.document import Document
 from velocity._core.engine import COUNTING, IdIndex, IndexGone, QueryBase, walk_budget
@@ -37,7 +37,6 @@ else:
     distinct = Deferred(globals(), "velocity.py.embedded.distinct")
     pipelines = Deferred(globals(), "velocity.py.embedded.pipelines")
 
-T = TypeVar("T")
 
 INDEX_SHARE = 300  # documents that the core scans in the time of one index lookup
 EVALUATED_MIN = 2000  # documents for which counting by $expr in batches repays its setup
@@ -156,7 +155,7 @@ class EmbeddedQueries(QueryBase):
         skip: int = 0,
         limit: int | None = None,
         names: Set[str] | None = None,
-    ) -> Generator[Document, None, None]:
+    ) -> Generator[Document]:
         documents = self._find_short(filter, order or None, skip, limit)
         if documents is not None:
             yield from documents
@@ -292,14 +291,14 @@ class EmbeddedQueries(QueryBase):
 
         return self._with_planner(choose)
 
-    def _with_planner(self, run: Callable[[Planner], T]) -> T:
+    def _with_planner[T](self, run: Callable[[Planner], T]) -> T:
         """Return run(planner), and repeat it if an index is dropped or gets its first list."""
         from velocity.py.embedded.planner.plan import PLANS_MAX
 
         for _ in range(PLANS_MAX):
             try:
                 return run(self._planner())
-            except (IndexGone, NotFoundError):
+            except IndexGone, NotFoundError:
                 self._check_usable()
         try:
             return run(self._planner(indexed=False))

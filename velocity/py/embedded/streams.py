@@ -86,7 +86,7 @@ class Stream:
                         self._unsorted.difference_update(each.id for each in documents)
                     yield documents
                 return
-            except (IndexGone, NotFoundError):
+            except IndexGone, NotFoundError:
                 collection._check_usable()
         raise AssertionError("a plan without indexes fails at most once")
 
@@ -136,7 +136,7 @@ class Stream:
                     if self._wanted is not None and added > self._wanted:
                         return  # the sort has dropped the next matches
                     sorter, added = self._sorter(), 0
-        except (IndexGone, NotFoundError):
+        except IndexGone, NotFoundError:
             self._unsorted.update(header.id for header in sorter.take(sys.maxsize))
             raise
 

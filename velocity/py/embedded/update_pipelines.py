@@ -4,8 +4,6 @@ resolved_updates.pxi runs them. language/updates.py runs all other pipelines, an
 the errors.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity._core.engine import (
@@ -71,7 +69,7 @@ def pipeline_resolver(collection: CollectionBase, pipeline: list[Any]) -> Resolv
         except LookupError:
             compiled = _Compiled(pipeline)
         parts = compiled.bound(collection, values)
-    except (QueryError, DeclinedError, UnsupportedError, RecursionError):
+    except QueryError, DeclinedError, UnsupportedError, RecursionError:
         return None
     _idle.put_back(shape, compiled)
     return parts

@@ -1,7 +1,5 @@
 """Reports which watched collections are written, so that one thread can serve many watches."""
 
-from __future__ import annotations
-
 from typing import NamedTuple, Protocol
 
 from velocity._core.engine import Engine, wait_for_watched_write, written_collections

@@ -1,7 +1,5 @@
 """StorageBackend: the base class of a backend that only stores records."""
 
-from __future__ import annotations
-
 import time
 import weakref
 from collections.abc import Iterable, Mapping, Sequence

@@ -73,7 +73,7 @@ class StorageCollection(CollectionHandle):
         skip: int = 0,
         limit: int | None = None,
         names: Set[str] | None = None,
-    ) -> Generator[Document, None, None]:
+    ) -> Generator[Document]:
         yield from stream(self._backend, self, filter, order, skip, limit)
 
     def _write_if(self, op: Op) -> Document | None:

@@ -1,7 +1,5 @@
 """Finds the ids, or the range of ids, that a filter's conditions on "_id" allow."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 

@@ -4,8 +4,6 @@ A lease only prevents duplicate work. Each step that takes effect is also condit
 collection's metadata, so a lease that is taken over too early cannot cause a wrong result.
 """
 
-from __future__ import annotations
-
 import os
 import secrets
 import threading

@@ -10,8 +10,6 @@ commit, and the new definition is then rejected.
 It also has `"leased": True`, unless its owner is of release 0.2.0, which takes no lease.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Storage: the primitives that the author of a backend implements, and their records."""
 
-from __future__ import annotations
-
 import struct
 import threading
 import zlib

@@ -1,7 +1,5 @@
 """RecentWrites: tells a scan whether a backend has written to the page that it holds."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Sequence
 from typing import NamedTuple

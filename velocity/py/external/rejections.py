@@ -1,7 +1,5 @@
 """Lets the callers that wait for the same change share the error of one check."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from hashlib import sha256

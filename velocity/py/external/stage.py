@@ -4,8 +4,6 @@ This is how a StorageBackend gets the embedded engine's results and errors witho
 them. A stage serves one call at a time, and keeps no collection afterwards.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from functools import lru_cache

@@ -7,8 +7,6 @@ A process may turn out to be a worker after it has opened a shared directory, an
 its ownership. Only the handle of a client outlasts that.
 """
 
-from __future__ import annotations
-
 import velocity
 from velocity.py.shared.opening import clients_only
 

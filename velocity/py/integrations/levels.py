@@ -1,7 +1,5 @@
 """Opens the collections in which the frameworks keep their data."""
 
-from __future__ import annotations
-
 import velocity
 from velocity.py.api.definitions.replication import is_unreplicated
 

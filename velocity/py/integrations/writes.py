@@ -1,19 +1,14 @@
 """The writes with which a framework finishes a job, under the failure policy of `Queue.work`."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable
 from functools import partial
 from logging import Logger
-from typing import TypeVar
 
 import velocity
 from velocity.py.api.queue.outages import FULL, LeaseRetries, Outage
 from velocity.py.api.queue.settlement import MemoryWaits, named
-
-T = TypeVar("T")
 
 _memory_waits = MemoryWaits()  # of all workers in this process
 
@@ -28,7 +23,7 @@ def is_job_of(queue: velocity.Queue, job: velocity.Job) -> bool:
     return job._state is queue._state
 
 
-def retry_while_held(
+def retry_while_held[T](
     job: velocity.Job,
     write: Callable[[], T],
     log: Logger,
@@ -45,7 +40,7 @@ def retry_while_held(
         time.sleep(delay)
 
 
-def wait_for_space(job: velocity.Job | None, write: Callable[[], T], log: Logger) -> T:
+def wait_for_space[T](job: velocity.Job | None, write: Callable[[], T], log: Logger) -> T:
     """Repeat a write while the database is full, but so briefly that its queue still drains."""
     outage = Outage("store the outcome of a task", log)
     began = math.inf
@@ -59,6 +54,6 @@ def wait_for_space(job: velocity.Job | None, write: Callable[[], T], log: Logger
             time.sleep(outage.delay_after(error))
 
 
-def store_result(job: velocity.Job, write: Callable[[], T], log: Logger) -> T:
+def store_result[T](job: velocity.Job, write: Callable[[], T], log: Logger) -> T:
     """Make a write without which the job can finish, as it should after an error in `FULL`."""
     return retry_while_held(job, partial(wait_for_space, job, write, log), log, excluding=FULL)

@@ -1,7 +1,5 @@
 """Validation of query arguments."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping, Sequence
 from typing import Any

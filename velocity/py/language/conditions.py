@@ -4,8 +4,6 @@ Only conditions that an index can serve are extracted; `exact` is true if they a
 filter. The filter has already been validated (filter.pyx), so nothing is rejected here.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from datetime import date

@@ -1,7 +1,5 @@
 """Arithmetic in which any operand may be a decimal, which makes the result one."""
 
-from __future__ import annotations
-
 import operator
 from collections.abc import Callable
 from datetime import date

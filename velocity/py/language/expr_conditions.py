@@ -1,7 +1,5 @@
 """The conditions of $expr. Expressions of one shape are validated and compiled only once."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any
 

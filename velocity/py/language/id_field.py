@@ -1,7 +1,5 @@
 """The field "_id", which refers to a document's id in filters and expressions."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ Each keyword is compiled to a predicate on one value. A type-specific keyword ac
 other types.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping, Sized
 from decimal import Decimal

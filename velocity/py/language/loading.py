@@ -1,7 +1,5 @@
 """Imports the modules that register stages and operators when one of these is first used."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any, Protocol
 

@@ -1,7 +1,5 @@
 """Projection of query results by the `fields` argument."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 

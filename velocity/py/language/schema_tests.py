@@ -4,8 +4,6 @@ json_schema.py defines the results. It also checks the documents that pass these
 every keyword was translated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
@@ -51,7 +49,7 @@ def tests_of(schema: Mapping[str, Any]) -> tuple[list[Test], bool]:
     for part, keyword in _parts(schema):
         try:
             tests += translator.keyword(part, keyword, True)
-        except (_UntranslatableError, RecursionError):
+        except _UntranslatableError, RecursionError:
             is_complete = False
     return tests, is_complete
 

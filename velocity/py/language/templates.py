@@ -3,10 +3,8 @@
 _core/bindings/query/pipeline_shape.pxi defines shapes and parameters.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
-from typing import Any, TypeVar
+from typing import Any
 
 from velocity._core.engine import pipeline_shape
 from velocity.py.language.expressions.values import Parameter
@@ -17,10 +15,8 @@ SHAPES_MAX = 256  # in each cache
 COPIES_MAX = 8  # of one shape, for concurrent calls
 NOW = "$$NOW"
 
-T = TypeVar("T")
 
-
-class TemplateCache(dict[bytes, list[T]]):
+class TemplateCache[T](dict[bytes, list[T]]):
     """Compiled templates by shape. A call takes one out while it sets and uses its parameters:
     `cache[shape].pop()`, which raises LookupError if there is none. That is not a method, because
     Python calls dominate the cost of a small pipeline.

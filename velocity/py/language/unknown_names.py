@@ -1,7 +1,5 @@
 """The error for an unknown operator, stage, option or keyword."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from velocity._core.errors import QueryError

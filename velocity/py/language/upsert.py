@@ -1,7 +1,5 @@
 """Builds the document that an upsert inserts if nothing matches."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """Workspace: how much a read may hold before it changes to a method that needs less memory."""
 
-from __future__ import annotations
-
 from math import inf
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """AggregatingCollection: the methods of a handle that push a pipeline down."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

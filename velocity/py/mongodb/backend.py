@@ -1,7 +1,5 @@
 """MongoBackend: the storage primitives and queries on MongoDB."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from functools import partial

@@ -1,11 +1,9 @@
 """MongoCollection: a collection's handle, which writes in one round trip where it can."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import partial
 from itertools import chain, repeat
-from typing import Any, TypeVar
+from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.engine import CASResult
@@ -37,8 +35,6 @@ from velocity.py.mongodb.writes.filtered import ShardWrite
 from velocity.py.mongodb.writes.races import LostError, PausingRace, Race
 from velocity.py.mongodb.writes.single import SingleWrites
 from velocity.py.records.results import CASRequest
-
-T = TypeVar("T")
 
 
 class MongoCollection(QueryingCollection):
@@ -72,7 +68,7 @@ class MongoCollection(QueryingCollection):
 
     # --- writes of one document ---
 
-    def _either(
+    def _either[T](
         self, direct: Callable[[SingleWrites], T], general: Callable[[], T], id: Any = None
     ) -> T:
         """Try a direct write. If it declines or fails without effect, take the general path.
@@ -86,7 +82,7 @@ class MongoCollection(QueryingCollection):
                 result = direct(SingleWrites(source, rules))
                 id = result.id if isinstance(result, Document) else id
                 return result
-        except (Unsuitable, SchemaError, NotFoundError):
+        except Unsuitable, SchemaError, NotFoundError:
             pass  # the cached definition may be outdated
         except RejectedError as error:
             if error.code not in (BAD_VALUE, CONVERSION_FAILED, DUPLICATE_KEY, VALIDATION_FAILED):
@@ -206,7 +202,7 @@ class MongoCollection(QueryingCollection):
         general = partial(Collection._claim, self, *arguments)
         return self._compete(self._race("find_one_and_update"), direct, general)
 
-    def _compete(
+    def _compete[T](
         self, race: Attempts, direct: Callable[[SingleWrites], T], general: Callable[[], T]
     ) -> T:
         """Like `_either`, for a direct write that can raise LostError."""

@@ -13,11 +13,9 @@ In `z`, a date has 1 and a naive datetime 0.
 A transaction locks an absent id by inserting and deleting a document that has only `g`.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterator, Mapping
-from datetime import date, datetime, time, timedelta, timezone
+from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from functools import lru_cache
 from typing import Any
@@ -42,7 +40,7 @@ STORED_TYPES = {
 }  # fmt: skip
 
 _MICROSECOND = timedelta(microseconds=1)
-_YEAR_ONE = datetime(1, 1, 1, tzinfo=timezone.utc)
+_YEAR_ONE = datetime(1, 1, 1, tzinfo=UTC)
 _BIAS = timedelta(days=2) // _MICROSECOND  # an offset can put an instant before year 1
 _NAIVE = 1 << 62  # added to the timestamps of dates and naive datetimes
 BETWEEN_TIMES = Timestamp(_NAIVE >> 32, 0)  # above all aware datetimes, and below all naive ones
@@ -185,7 +183,7 @@ def encode_fields(fields: Mapping[str, Any]) -> tuple[Stored, Zones]:
 def encode_expiry(expires: int) -> Stored:
     if not expires:
         return {}
-    return {"e": expires, "x": datetime.fromtimestamp(expires // 10**9 + 1, timezone.utc)}
+    return {"e": expires, "x": datetime.fromtimestamp(expires // 10**9 + 1, UTC)}
 
 
 def encode_record(record: Record, generation: int) -> Stored:

@@ -4,8 +4,6 @@ Any write to a match fails an ordinary batch, and a large one is expensive to re
 attempt already locks the matches, and the last starts within the timeout.
 """
 
-from __future__ import annotations
-
 import time
 
 from velocity._core.document import Document

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import cached_property
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING, Self, cast
 
 from velocity._core.errors import NotFoundError
 from velocity.py.api.collection import Collection
@@ -14,8 +14,6 @@ from velocity.py.mongodb.reads.source import Source
 from velocity.py.mongodb.reads.states import ReadState
 
 if TYPE_CHECKING:
-    from typing_extensions import Self
-
     from velocity.py.mongodb.backend import MongoBackend
 
 

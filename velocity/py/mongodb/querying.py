@@ -7,7 +7,7 @@ import weakref
 from collections.abc import Callable, Generator, Mapping, Sequence, Set
 from contextlib import closing
 from itertools import islice
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
 from velocity._core.engine import make_documents
@@ -36,7 +36,6 @@ from velocity.py.values.equality import copied
 if TYPE_CHECKING:
     from velocity.py.api.dataframes.columns import ColumnSource
 
-T = TypeVar("T")
 
 _ENCODED_AT_ONCE = 20  # documents of a stream, which then share their field names
 
@@ -147,17 +146,17 @@ class QueryingCollection(AggregatingCollection):
         skip: int = 0,
         limit: int | None = None,
         names: Set[str] | None = None,
-    ) -> Generator[Document, None, None]:
+    ) -> Generator[Document]:
         query = Query(self._source, filter, order, skip, limit, Projection.of_names(names))
         yield from self._documents(query, cursors.cursor_batch.get())
 
     def _stream_for(
         self, fields: Any, filter: Mapping[str, Any], order: Sort, skip: int, limit: int | None
-    ) -> Generator[Document, None, None]:
+    ) -> Generator[Document]:
         query = self._query(fields, filter, order, skip, limit)
         return self._documents(query, cursors.cursor_batch.get())
 
-    def _documents(self, query: Query, batch: int | None) -> Generator[Document, None, None]:
+    def _documents(self, query: Query, batch: int | None) -> Generator[Document]:
         """With the size of a batch, the stream keeps a position. Otherwise it may be repeated."""
         query.catch_up()
         with closing(query.stream() if batch is None else resuming.stream(query, batch)) as records:
@@ -183,7 +182,7 @@ class QueryingCollection(AggregatingCollection):
         batches = cursors.CursorBatches(pinned, query, size, pinned._state)
         return MeasuredBatches(batches, self._backend.admin.excess, self.name, query)
 
-    def _repeatable(self, read: Callable[[], T]) -> T:
+    def _repeatable[T](self, read: Callable[[], T]) -> T:
         return cursors.repeating(read)
 
     def _explain(

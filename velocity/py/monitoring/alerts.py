@@ -10,7 +10,7 @@ import re
 import time
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING
 
 from velocity._core.engine import Engine, check_memory, snapshot_statistics, snapshots_near_limit
@@ -103,7 +103,7 @@ def clock_alert(check: str, now: datetime) -> str | None:
     stamped = re.search(_STAMPED, check)
     if stamped is None:
         return None
-    newest = datetime.strptime(stamped[0], "%Y-%m-%dT%H:%M:%SZ").replace(tzinfo=timezone.utc)
+    newest = datetime.strptime(stamped[0], "%Y-%m-%dT%H:%M:%SZ").replace(tzinfo=UTC)
     if newest - now < CLOCK:
         return None
     return (

@@ -1,7 +1,5 @@
 """CallCounts: call counts and latency histograms, for a backend without an engine."""
 
-from __future__ import annotations
-
 import threading
 import time
 from bisect import bisect_left

@@ -1,9 +1,7 @@
 """Call counts, latency histograms and the slow query log."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 from velocity._core.engine import TIME_BOUNDS, Engine, call_times, count_calls, sync_times
@@ -52,7 +50,7 @@ def report_slow_query(
     message = "slow query: %s.%s(%s)%s took %.3f seconds, plan: %s"
     logger.warning(message, name, call, text, ordered, seconds, plan)
     return {
-        "time": datetime.now(timezone.utc),
+        "time": datetime.now(UTC),
         "seconds": seconds,
         "collection": name,
         "call": call,

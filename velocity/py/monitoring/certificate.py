@@ -1,7 +1,5 @@
 """The expiry time and the reload errors of the certificates that a process uses."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Separates the figures that a backend measures from those that only have their default value."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity._core.errors import VelocityError

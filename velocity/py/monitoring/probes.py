@@ -1,7 +1,5 @@
 """The answers to liveness and readiness probes. Anyone may ask, so a reason is a fixed phrase."""
 
-from __future__ import annotations
-
 from velocity._core.errors import DatabaseClosedError
 from velocity.py.monitoring.status import Monitoring
 

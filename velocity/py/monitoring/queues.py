@@ -1,7 +1,5 @@
 """The figures of job queues, for the metrics, the web console and the command line."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from typing import Any
@@ -18,7 +16,7 @@ def valid_jobs() -> Iterator[None]:
         yield
     except VelocityError:
         raise
-    except (KeyError, TypeError):
+    except KeyError, TypeError:
         raise SchemaError("a document in the queue is not a valid job") from None
 
 

@@ -7,7 +7,7 @@ import os
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import Engine, follower_lag
@@ -99,7 +99,7 @@ class Monitoring:
         return self._engine.health()
 
     def _alerts(self, checks: Mapping[str, str]) -> dict[str, str | None]:
-        now = datetime.now(timezone.utc)
+        now = datetime.now(UTC)
         alerts = {"clock": clock_alert(checks["clock"], now) or self._clock.alert()}
         alerts["memory"] = memory_limit_alert() or outgrown_alert(self.engines())
         alerts["snapshots"] = snapshots_check(self.engines())

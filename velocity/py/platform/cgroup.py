@@ -3,8 +3,6 @@
 A file that is missing, unreadable or malformed sets no limit, so other systems have none.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator

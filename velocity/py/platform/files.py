@@ -1,7 +1,5 @@
 """Durability and paths of open files."""
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

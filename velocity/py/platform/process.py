@@ -1,7 +1,5 @@
 """The memory, the shared libraries and the adopted children of this process."""
 
-from __future__ import annotations
-
 import os
 import resource
 import sys

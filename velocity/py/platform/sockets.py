@@ -1,7 +1,5 @@
 """Socket options, and the paths of Unix sockets."""
 
-from __future__ import annotations
-
 import errno
 import os
 import select

@@ -1,7 +1,5 @@
 """The place for temporary files, also in a container with a read-only root file system."""
 
-from __future__ import annotations
-
 import errno
 import os
 import sys

@@ -1,7 +1,5 @@
 """One change of one document."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """ChangeSummary: consecutive changes, reduced to what a copy needs."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from typing import NamedTuple

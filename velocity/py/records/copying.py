@@ -1,7 +1,5 @@
 """The progress and the result of a copy, and the name of its marker."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Literal
 

@@ -1,14 +1,12 @@
 """Storage modes and consistency levels. Both may be given as an enum or as a string."""
 
-from __future__ import annotations
-
-from enum import Enum
+from enum import Enum, StrEnum
 from typing import Literal
 
 ModeName = Literal["memory-only", "memory-first", "hybrid", "persistent"]
 
 
-class StorageMode(str, Enum):
+class StorageMode(StrEnum):
     """Where documents are stored.
 
     Every argument that takes a storage mode also accepts its string, such as `"memory-first"`.
@@ -29,9 +27,6 @@ class StorageMode(str, Enum):
     HYBRID = "hybrid"
     PERSISTENT = "persistent"
 
-    def __str__(self) -> str:
-        return self.value
-
     @property
     def durable(self) -> bool:
         """Whether this mode stores documents in a data directory."""
@@ -43,7 +38,7 @@ class StorageMode(str, Enum):
         return self in (StorageMode.HYBRID, StorageMode.PERSISTENT)
 
 
-class Consistency(str, Enum):
+class Consistency(StrEnum):
     """The consistency level of a collection or a read, from weakest to strongest.
 
     The levels differ only in a cluster: a single node satisfies all of them. Every argument that
@@ -62,9 +57,6 @@ class Consistency(str, Enum):
     EVENTUAL = "eventual"
     QUORUM = "quorum"
     STRONG = "strong"
-
-    def __str__(self) -> str:
-        return self.value
 
     @property
     def level(self) -> int:

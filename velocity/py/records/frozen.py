@@ -4,26 +4,13 @@
 methods of a frozen dataclass, and import that module only when their fields are inspected.
 """
 
-from __future__ import annotations
-
 import sys
-from collections.abc import Callable
 from functools import cache
-from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
-
-if TYPE_CHECKING:
-    from typing_extensions import dataclass_transform
-else:
-
-    def dataclass_transform(**options: bool) -> Callable[[type], type]:
-        return lambda decorated: decorated
-
-
-T = TypeVar("T")
+from typing import Any, NoReturn, dataclass_transform
 
 
 @dataclass_transform(frozen_default=True)
-def frozen_dataclass(cls: type[T]) -> type[T]:
+def frozen_dataclass[T](cls: type[T]) -> type[T]:
     """Like `dataclass(frozen=True)`, for a class with plain defaults and without base classes."""
     names = tuple(cls.__annotations__)
 

@@ -1,7 +1,5 @@
 """The options and the result of an import."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """A position in the Raft log of a cluster."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

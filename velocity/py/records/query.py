@@ -1,7 +1,5 @@
 """Query: the arguments of Collection.find as one object."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any

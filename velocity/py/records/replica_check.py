@@ -1,7 +1,5 @@
 """The result of comparing the replicas of a cluster."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

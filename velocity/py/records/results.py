@@ -1,7 +1,5 @@
 """Small frozen records that calls take and return."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Mapping
 from dataclasses import dataclass, field, fields

@@ -1,7 +1,5 @@
 """The places at which a change stream can start, and their form as a string."""
 
-from __future__ import annotations
-
 import re
 
 from velocity._core.errors import QueryError

@@ -1,7 +1,5 @@
 """One result of a full-text search."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Attaches a staleness to the results of reads at a weaker level than their collection's."""
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from velocity._core.document import Document, _copied

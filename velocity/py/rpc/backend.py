@@ -1,8 +1,6 @@
 """The backend and the collection handle of a database whose calls run elsewhere: on a server
 (client/remote.py), or through the Raft log (cluster/replicated.py)."""
 
-from __future__ import annotations
-
 import threading
 from abc import abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """BackupStream: streams a backup to a client, which writes it to a local file."""
 
-from __future__ import annotations
-
 import _socket
 from contextlib import AbstractContextManager, closing
 from typing import Any

@@ -4,8 +4,6 @@ A connection has at most one, which ends with it. A process has at most CURSORS_
 that is not read for IDLE_MAX seconds.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from typing import Any

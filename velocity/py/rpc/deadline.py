@@ -1,7 +1,5 @@
 """The client whose call a node's thread is executing, and the time limit of that call's waits."""
 
-from __future__ import annotations
-
 import math
 import os
 import threading

@@ -4,8 +4,6 @@ Only methods with a wire name in the method table can be called, and arguments a
 that a client sends names an attribute or a module.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, NamedTuple
 

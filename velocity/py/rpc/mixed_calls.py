@@ -4,8 +4,6 @@ Such a call is encoded with native types. What `default` receives, and what a Nu
 depends on the collection, so those values are converted first.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
@@ -143,7 +141,7 @@ def _may_have_numpy_times(value: Any) -> bool:
 def _has_native_types(backend: Backend, name: str) -> bool:
     try:
         return backend.collection(name).native_types
-    except (NotFoundError, SchemaError):  # the call reports it
+    except NotFoundError, SchemaError:  # the call reports it
         return False
 
 

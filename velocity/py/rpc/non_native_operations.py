@@ -3,8 +3,6 @@
 Earlier releases ignore that field, and receive ordinary operations.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 

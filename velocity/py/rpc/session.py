@@ -4,8 +4,6 @@ Scans and transactions keep their state in the client. Only a watch, a backup, a
 snapshot are kept here, for as long as the connection lasts.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterator
 from dataclasses import fields

@@ -1,8 +1,6 @@
 """The backend and the collection handle of a snapshot that is held elsewhere: on a server
 (client/snapshot.py), or in a node's replica (cluster/snapshot.py)."""
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any

@@ -4,8 +4,6 @@ A connection holds at most one, which ends with it. Any connection to the same s
 its token, so threads do not wait for each other, and a cancelled read does not end it.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, closing, suppress

@@ -1,7 +1,5 @@
 """A client's watch, and its requests for the next changes."""
 
-from __future__ import annotations
-
 import time
 from typing import Any
 

@@ -10,12 +10,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, TypeVar
-
-if TYPE_CHECKING:
-    from typing_extensions import Self
-
-_Value = TypeVar("_Value")
+from typing import TYPE_CHECKING, Any, Self
 
 # Current name -> alias.
 ALIASES = {
@@ -42,12 +37,12 @@ def spellings(name: str) -> tuple[str, ...]:
     return (current, ALIASES[current]) if current in ALIASES else (name,)
 
 
-def with_aliases(values: Mapping[str, _Value]) -> dict[str, _Value]:
+def with_aliases[Value](values: Mapping[str, Value]) -> dict[str, Value]:
     """Return a copy that has each value under all spellings of its key."""
     return {name: value for key, value in values.items() for name in spellings(key)}
 
 
-def without_aliases(values: Mapping[str, _Value]) -> dict[str, _Value]:
+def without_aliases[Value](values: Mapping[str, Value]) -> dict[str, Value]:
     """Return a copy that has each value under its current name only."""
     return {_CURRENT.get(key, key): value for key, value in values.items()}
 

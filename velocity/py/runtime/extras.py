@@ -1,7 +1,5 @@
 """The message for a feature whose optional dependency is not installed."""
 
-from __future__ import annotations
-
 
 def missing_extra(feature: str, package: str, extra: str) -> str:
     """Return a message that names the missing package and the command that installs it.

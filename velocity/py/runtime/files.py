@@ -1,23 +1,17 @@
 """File system calls that behave the same on every platform and file system."""
 
-from __future__ import annotations
-
 import errno
 import os
 import stat
 from collections.abc import Callable
-from typing import ParamSpec, TypeVar
 
 from velocity._core.interrupts import reraise_interrupt
 from velocity.py.platform.files import full_sync
 
-P = ParamSpec("P")
-T = TypeVar("T")
-
 DISK_FULL = errno.ENOSPC, errno.EDQUOT
 
 
-def retry_interrupted(call: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+def retry_interrupted[**P, T](call: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
     """Repeat a call until no signal interrupts it.
 
     Python retries open, read, write and fsync after EINTR, but not calls such as rename, unlink,

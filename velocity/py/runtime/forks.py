@@ -8,20 +8,18 @@ from __future__ import annotations
 
 import weakref
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import after_fork
 
 if TYPE_CHECKING:
     import socket
 
-T = TypeVar("T")
-S = TypeVar("S", bound="socket.socket")
 
 _resets: weakref.WeakKeyDictionary[Any, Callable[[Any], object]] = weakref.WeakKeyDictionary()
 
 
-def reset_on_fork(instance: T, reset: Callable[[T], object]) -> T:
+def reset_on_fork[T](instance: T, reset: Callable[[T], object]) -> T:
     """Make a forked child call `reset(instance)`, and return `instance`.
 
     The instance is referenced weakly, so `reset` must not refer to it.
@@ -30,7 +28,7 @@ def reset_on_fork(instance: T, reset: Callable[[T], object]) -> T:
     return instance
 
 
-def closed_on_fork(inherited: S) -> S:
+def closed_on_fork[S: socket.socket](inherited: S) -> S:
     """Make a forked child close its copy of a socket.
 
     Otherwise it could read its parent's replies, keep its port, and hide its exit from the peer.

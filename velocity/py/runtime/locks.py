@@ -1,7 +1,5 @@
 """Locks whose waits end with the timeout or the cancellation of the running call."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Hashable
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Runner: runs the blocking calls of asyncio tasks on a thread pool, and paces the others."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import threading
@@ -9,13 +7,12 @@ import time
 import weakref
 from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, TypeVar
+from typing import Any
 
 from velocity._core.call_sites import context_for_executor
 from velocity._core.engine import after_fork, detect_fork
 from velocity._core.limits import Limits
 
-T = TypeVar("T")
 THREADS_MAX = 16  # this many writers can share one fsync
 CHECK_CALLS = 16  # inline calls between two checks of a task's turn
 TURN = 0.001  # seconds for which a task may make inline calls before it yields
@@ -41,7 +38,7 @@ class _Executor:
         self.pool = ThreadPoolExecutor(THREADS_MAX, "velocity-aio")
 
 
-def _after(barriers: set[threading.Event], call: Callable[[], T]) -> T:
+def _after[T](barriers: set[threading.Event], call: Callable[[], T]) -> T:
     for barrier in barriers:
         barrier.wait()
     return call()
@@ -66,7 +63,7 @@ class Runner:
 
     loop = staticmethod(asyncio.get_running_loop)  # for modules that avoid importing asyncio
 
-    async def wait(self, call: Callable[..., T], *args: Any, **kwargs: Any) -> T:
+    async def wait[T](self, call: Callable[..., T], *args: Any, **kwargs: Any) -> T:
         if self._ended:
             return call(*args, **kwargs)  # the database is closed, so this returns at once
         detect_fork()
@@ -81,7 +78,7 @@ class Runner:
             return bound()
         return await outcome
 
-    async def wait_or_stop(self, call: Callable[..., T], /, *args: Any, **kwargs: Any) -> T:
+    async def wait_or_stop[T](self, call: Callable[..., T], /, *args: Any, **kwargs: Any) -> T:
         """Like `wait`, but cancelling the task also stops the call."""
         limits = Limits(kwargs.pop("timeout", None))  # includes the wait for a thread
         try:

@@ -4,8 +4,6 @@ Its engine counts batches from 1 again. With a random offset, the numbers of the
 are outside its log, so a change stream cannot resume at the wrong change.
 """
 
-from __future__ import annotations
-
 import os
 
 from velocity._core.errors import StorageError

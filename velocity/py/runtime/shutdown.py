@@ -4,8 +4,6 @@ Threads that wait in `watch` stop only if an exception ends the main thread. A l
 distinguish `sys.exit()` from a normal end, after which other threads must keep running.
 """
 
-from __future__ import annotations
-
 import atexit
 import errno
 import functools

@@ -1,7 +1,5 @@
 """Recognizes the files of SQLite, which the application may have open."""
 
-from __future__ import annotations
-
 import os
 import sqlite3
 from contextlib import closing, suppress

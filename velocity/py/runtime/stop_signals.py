@@ -1,7 +1,5 @@
 """Tells workers and commands of requests to stop, and ignores the copies of their signals."""
 
-from __future__ import annotations
-
 import os
 import signal
 import threading

@@ -1,7 +1,5 @@
 """Decodes the small files that people write by hand: settings, tokens and keys."""
 
-from __future__ import annotations
-
 import codecs
 
 

@@ -4,20 +4,15 @@ Monkey patching turns threads into greenlets, and a greenlet that blocks in the 
 others. So background work runs in native threads, and shares only native locks with the program.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Iterable
 from importlib.machinery import BuiltinImporter
 from importlib.util import module_from_spec
-from typing import Any, TypeVar
+from typing import Any
 
 from velocity._core.engine import after_fork, while_waiting
 from velocity.py.runtime.forks import reset_on_fork
-
-L = TypeVar("L")
-T = TypeVar("T")
 
 POLL = 0.005  # seconds between two polls of a greenlet
 
@@ -57,7 +52,7 @@ def _let_greenlets_run() -> None:
         time.sleep(POLL)
 
 
-def wait_cooperatively(wait: Callable[[float], T], seconds: float) -> T:
+def wait_cooperatively[T](wait: Callable[[float], T], seconds: float) -> T:
     """Return wait(seconds), which blocks its thread. A greenlet polls until the result is true."""
     if not in_greenlet():
         return wait(seconds)
@@ -112,7 +107,7 @@ def native_lock() -> Any:
     return reset_on_fork(_native.RLock(), _reinitialize)
 
 
-def released_on_fork(lock: L) -> L:
+def released_on_fork[L](lock: L) -> L:
     """Make a forked child release a `threading` lock, since its holder does not exist there.
 
     Use this for locks that are held during I/O or callbacks, where a greenlet may yield.

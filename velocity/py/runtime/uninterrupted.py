@@ -1,23 +1,18 @@
 """Protects multi-step changes, such as storing an index and its definition, from signals."""
 
-from __future__ import annotations
-
 import _thread
 import functools
 import threading
 from collections.abc import Callable
-from typing import Any, ParamSpec, TypeVar
+from typing import Any
 
 from velocity._core.limits import Limits, remaining
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 # Seconds. A signal does not end a wait if it arrives just before it, or in another thread.
 SIGNAL_POLL = 0.05
 
 
-def uninterrupted(
+def uninterrupted[**P, T](
     change: Callable[P, T], on_interrupt: Callable[[], object] | None = None
 ) -> Callable[P, T]:
     """Make a function run to completion, even if a signal handler (Ctrl-C) raises.
@@ -71,7 +66,7 @@ def uninterrupted(
     return call
 
 
-def stoppable(change: Callable[P, T]) -> Callable[P, T]:
+def stoppable[**P, T](change: Callable[P, T]) -> Callable[P, T]:
     """Like `uninterrupted`, but the function stops at its next check of the limits."""
 
     @functools.wraps(change)

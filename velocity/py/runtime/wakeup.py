@@ -1,7 +1,5 @@
 """A timed wait that a signal handler, a finalizer or another thread can end."""
 
-from __future__ import annotations
-
 import threading
 from contextlib import suppress
 

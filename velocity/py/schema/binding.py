@@ -1,11 +1,9 @@
 """Binding: converts between the documents of a collection and the instances of a model."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Callable
 from functools import lru_cache
-from typing import Any, TypeVar
+from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import SchemaError
@@ -20,13 +18,11 @@ from velocity.py.schema.stored import Form, codec_of, form_of, is_pydantic
 from velocity.py.schema.validated import Declarations, ReadStored, ValidatedWrite
 from velocity.py.values.ids import new_id
 
-T = TypeVar("T")
-
 PARTIAL = -1  # the version of an instance that was read with `fields`
 PARTIAL_REVISION = "partial"  # its revision
 
 
-class Binding(BindingBase[T]):
+class Binding[T](BindingBase[T]):
     """A model with its id, version and revision fields.
 
     Raises SchemaError if the model is unsupported, or does not have these fields.
@@ -175,7 +171,7 @@ class Binding(BindingBase[T]):
         )
 
 
-def binding_of(
+def binding_of[T](
     model: type[T], names: tuple[Any, ...], default: Any, kind: Any = Binding
 ) -> Binding[T]:
     """Return a binding of the class `kind`. Adapt it with `for_collection` before it is used."""

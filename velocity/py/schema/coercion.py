@@ -1,7 +1,5 @@
 """Converts the values of filters and updates as the fields of a model would read them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from datetime import timedelta

@@ -4,12 +4,10 @@ A schema is built with add_field, from_model or from_dict. create_collection and
 copy of it. Validation runs in the core (value/schema.h).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any
+from typing import Any, Self
 
 from velocity._core.codec import Codec, SchemaCheck
 from velocity._core.errors import SchemaError
@@ -20,9 +18,6 @@ from velocity.py.runtime.aliases import SchemaAliases
 from velocity.py.schema.field_type import FieldType
 from velocity.py.values.equality import copied, values_equal
 from velocity.py.values.native import has_native
-
-if TYPE_CHECKING:
-    from typing_extensions import Self
 
 FIELDS_MAX = 1000
 

@@ -1,7 +1,5 @@
 """Compares a value that is written with the value that a read returns for it."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
@@ -89,7 +87,7 @@ def value_at(value: Any, path: Path) -> Any:
     for name in path:
         try:
             value = value[name]
-        except (LookupError, TypeError):
+        except LookupError, TypeError:
             return _MISSING
     return value
 

@@ -1,7 +1,5 @@
 """A timedelta as decimal seconds, which is its stored form in a collection with native types."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from decimal import Decimal
 

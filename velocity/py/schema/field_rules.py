@@ -1,7 +1,5 @@
 """FieldRule: the values that a model's field accepts, and its default."""
 
-from __future__ import annotations
-
 import dataclasses
 import types
 from collections.abc import Callable, Iterator

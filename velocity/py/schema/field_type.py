@@ -1,11 +1,9 @@
 """FieldType: the types that a schema can require."""
 
-from __future__ import annotations
-
 from enum import Enum
 
 
-class FieldType(str, Enum):
+class FieldType(str, Enum):  # noqa: UP042 (StrEnum would change `str`)
     """The type of a schema field.
 
     A type can also be given by name, in any case: `"int"` or `"INT"`. The last three require a

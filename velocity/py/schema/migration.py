@@ -3,8 +3,6 @@
 Every node of a cluster runs this code, so changing a result requires a new protocol version.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import Any

@@ -1,7 +1,5 @@
 """Derives schema fields from a dataclass, pydantic model, msgspec Struct or TypedDict."""
 
-from __future__ import annotations
-
 import collections.abc
 import dataclasses
 import types
@@ -242,7 +240,7 @@ def _json_type_of(model: Any, field: _Declared) -> tuple[FieldType, bool]:
     """Like _type_of, for a pydantic field that is stored as in JSON mode."""
     try:
         schema = model.model_json_schema(mode="serialization", by_alias=False)
-    except (TypeError, RuntimeError):  # pydantic cannot describe one of the fields
+    except TypeError, RuntimeError:  # pydantic cannot describe one of the fields
         raise _unknown(field.name, field.hint) from None
     if "$ref" in schema:  # a recursive model
         schema = schema["$defs"][schema["$ref"].rpartition("/")[2]]

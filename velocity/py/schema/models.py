@@ -1,7 +1,5 @@
 """Converts documents to dataclasses, pydantic models, msgspec Structs and TypedDicts."""
 
-from __future__ import annotations
-
 import collections.abc
 import dataclasses
 import types
@@ -9,7 +7,7 @@ from collections.abc import Callable, Mapping
 from datetime import datetime
 from decimal import Decimal
 from enum import Enum
-from typing import Any, Literal, TypeVar, Union, get_args, get_origin
+from typing import Any, Literal, Union, get_args, get_origin
 
 from velocity._core.errors import SchemaError
 from velocity._core.instances import Fields, Instances, Items, Keep, WithArgument, checked
@@ -17,7 +15,6 @@ from velocity.py.schema.model_fields import hints_of, is_qualified, is_typed_dic
 from velocity.py.schema.stored import codec_of, is_pydantic
 from velocity.py.schema.text_types import TEXT_TYPES, written
 
-T = TypeVar("T")
 Reader = Callable[[Any], Any]
 
 UNIONS = (Union, getattr(types, "UnionType", Union))
@@ -30,7 +27,7 @@ _LISTS: dict[Any, Any] = {
 _OBJECTS = (dict, collections.abc.Mapping, collections.abc.MutableMapping)
 
 
-def reader_of(model: type[T]) -> Callable[[Mapping[str, Any]], T]:
+def reader_of[T](model: type[T]) -> Callable[[Mapping[str, Any]], T]:
     """Return a function that builds an instance of `model` from a document's fields.
 
     That function raises ValueError or TypeError for invalid fields. reader_of raises SchemaError if

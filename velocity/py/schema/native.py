@@ -1,7 +1,5 @@
 """Finds and converts the fields of a model that a collection with native types stores natively."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from datetime import date, datetime, timedelta
 from decimal import Decimal

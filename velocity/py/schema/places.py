@@ -1,7 +1,5 @@
 """Place: what a model declares about the values at one path of its documents."""
 
-from __future__ import annotations
-
 import collections.abc
 import dataclasses
 import types

@@ -1,7 +1,5 @@
 """Keeps, in the stored form of a validated instance, what a write should leave alone."""
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Mapping
 from typing import Any

@@ -5,8 +5,6 @@ With native types, a Decimal, date or naive datetime also stays, and a timedelta
 Inside a pydantic model, any other value is stored as in the model's JSON mode.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import re
 from collections import deque
@@ -388,7 +386,7 @@ class PydanticCodec:
         """Return INFER if serialization fails, as JSON mode does for arbitrary bytes."""
         try:
             return self._adapter.dump_python(instance, **options)
-        except (TypeError, ValueError, AttributeError):
+        except TypeError, ValueError, AttributeError:
             return INFER
 
     def _from_json(self, value: Any) -> Any:
@@ -409,7 +407,7 @@ class PydanticCodec:
     def _restores(self, value: Any, instance: Any) -> bool:
         try:
             return bool(self.read(value) == instance)
-        except (TypeError, ValueError, AttributeError, LookupError):  # from a validator
+        except TypeError, ValueError, AttributeError, LookupError:  # from a validator
             return False
 
 

@@ -1,7 +1,5 @@
 """The stored form, in typed collections, of types that documents do not support."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from datetime import date, datetime, time

@@ -5,8 +5,6 @@ type is a key of CONVERTERS, or several with `|` between them. For a recursive m
 the path of an ancestor, whose types then apply again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

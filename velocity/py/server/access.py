@@ -1,7 +1,5 @@
 """set_access: replaces the grants of a database while it is served."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Authorization: executes a client's requests within its permissions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial

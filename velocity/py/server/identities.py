@@ -1,7 +1,5 @@
 """The identities of a server's clients, whose permissions follow the database's grants."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from velocity._core.engine import Roles

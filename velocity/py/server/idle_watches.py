@@ -4,8 +4,6 @@ It polls a request only after a write to its collection, and at its deadline. Th
 the client's position past the writes to other collections.
 """
 
-from __future__ import annotations
-
 import contextlib
 import heapq
 import itertools

@@ -1,7 +1,5 @@
 """The limits of clients' queries, and how a disconnect or a shutdown stops them."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Collection
 from typing import Any

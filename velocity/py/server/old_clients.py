@@ -3,8 +3,6 @@
 Such a client cannot decode their values, and would write strings in their place.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any

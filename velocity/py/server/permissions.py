@@ -1,7 +1,5 @@
 """Authentication: finds the permissions of a client from its token or its certificate."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from collections.abc import Iterable, Sequence

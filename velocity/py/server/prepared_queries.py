@@ -5,8 +5,6 @@ core then gets a copy of that plan as a prepared statement. It returns each call
 the Python threads, which prepare the statement again.
 """
 
-from __future__ import annotations
-
 import math
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Logs rejected connections and calls at a limited rate, so that they cannot flood the log."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 

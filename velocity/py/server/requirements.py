@@ -5,8 +5,6 @@ of the database requires the admin role, unless it has a rule here. A call is re
 arguments do not show which collections it uses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, cast
 

@@ -5,8 +5,6 @@ All other calls run here, on a pool of threads that grows and shrinks with the l
 request to a cluster node, or to a read-only handle that must first catch up with a local owner.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import socket

@@ -4,8 +4,6 @@ A Unix socket appears under its name only once it is listening. It gets the owne
 its directory, so that only users with access to the directory can connect.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import os

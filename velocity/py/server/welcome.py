@@ -1,7 +1,5 @@
 """The server's description of itself in the handshake."""
 
-from __future__ import annotations
-
 import os
 import sys
 import weakref

@@ -11,8 +11,6 @@ The modules `_socket` and `posix` are used because gevent does not patch them: i
 work only in one thread.
 """
 
-from __future__ import annotations
-
 import _socket
 import contextlib
 import json

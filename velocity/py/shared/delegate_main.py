@@ -1,7 +1,5 @@
 """The program of the process that delegate.py starts."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import logging

@@ -4,8 +4,6 @@ If the owner exits, the first process to notice becomes the owner, and is its ow
 on.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import time

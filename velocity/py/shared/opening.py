@@ -1,7 +1,5 @@
 """Opens a directory that several processes share: as its owner, or as a client of the owner."""
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import time

@@ -11,8 +11,6 @@ On a full disk the owner runs without the file, and writes in flight at a kill h
 The file is never synced, because no process that needs it survives a crash of the machine.
 """
 
-from __future__ import annotations
-
 import contextlib
 import mmap
 import os

@@ -3,8 +3,6 @@
 The directory's lock alone determines the owner.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import stat

@@ -1,7 +1,5 @@
 """Ownership: how a client becomes the owner of its directory, itself or through a delegate."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import sys

@@ -1,7 +1,5 @@
 """ServableClient: a client whose own process, or its delegate, may be the directory's owner."""
 
-from __future__ import annotations
-
 import contextlib
 from dataclasses import replace
 

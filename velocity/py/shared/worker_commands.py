@@ -4,8 +4,6 @@ They import the application before any hook of an integration runs. If it opens 
 then, the worker would get an embedded handle, whose ownership cannot be delegated later.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import PurePath
 

@@ -1,7 +1,5 @@
 """The records with which a supervisor and its children describe jobs. All are tuples, for JSON."""
 
-from __future__ import annotations
-
 import math
 from enum import IntEnum
 from typing import Any, NamedTuple

@@ -3,8 +3,6 @@
 It uses `_socket`, which gevent does not patch, because any thread of a child may send.
 """
 
-from __future__ import annotations
-
 import _socket
 import json
 import os

@@ -1,7 +1,5 @@
 """Child: a supervisor's view of one of the processes that run handlers."""
 
-from __future__ import annotations
-
 import math
 import os
 import signal

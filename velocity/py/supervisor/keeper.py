@@ -4,8 +4,6 @@ It renews the leases that a child cannot renew, settles the jobs of the children
 and holds the suspects until their turns.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Describes the database of a child, so that its supervisor can open it without the user's code."""
 
-from __future__ import annotations
-
 import os
 from typing import Any
 

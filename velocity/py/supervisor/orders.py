@@ -1,14 +1,12 @@
 """What a supervisor and a child tell each other before the child claims its first job."""
 
-from __future__ import annotations
-
-from enum import Enum
+from enum import StrEnum
 from typing import Any, NamedTuple
 
 from velocity.py.supervisor.location import Location
 
 
-class Role(str, Enum):
+class Role(StrEnum):
     WORK = "work"  # claim jobs until a stop
     ISOLATE = "isolate"  # run the supervisor's suspects one at a time
     RECOVER = "recover"  # only settle the jobs of earlier children

@@ -5,8 +5,6 @@ ran beside it and may have delayed it: in a frozen process, or if the attempt is
 Where there is doubt, the jobs are suspects: they stay held, and the caller runs each alone.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Passes a supervisor's signals on to its children, which are not in its process group."""
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import Callable, Iterator

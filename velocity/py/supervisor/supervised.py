@@ -1,7 +1,5 @@
 """Supervised: a child's connection to its supervisor."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import suppress

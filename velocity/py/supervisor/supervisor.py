@@ -1,7 +1,5 @@
 """Supervisor: starts, replaces and kills the children of a worker. It runs no handler."""
 
-from __future__ import annotations
-
 import math
 import os
 import selectors

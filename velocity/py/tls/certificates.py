@@ -4,15 +4,13 @@ The files are compared with the loaded ones before each handshake, so no thread 
 Established connections are not affected by a reload.
 """
 
-from __future__ import annotations
-
 import os
 import ssl
 import time
 import weakref
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from velocity._core.errors import ConfigError
 from velocity._core.loggers import logger
@@ -21,12 +19,10 @@ from velocity.py.tls.holder import Holder, server_at
 from velocity.py.tls.loading import contents_of, presenting_context
 from velocity.py.tls.renewal import Credentials, check_renewal
 
-T = TypeVar("T")
-
 RETRY_INTERVAL = 1.0  # seconds between the handshakes that try rejected files again
 
 
-class Certificates(ABC, Generic[T]):
+class Certificates[T](ABC):
     """The context of the newest usable version of some files. Thread-safe.
 
     The files are an optional `ca`, a certificate and its key.

@@ -4,8 +4,6 @@ The core can apply only what it is given: the three files without revocation lis
 check the host name. Any other context uses the `ssl` module, and on a server the relay.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import ssl

@@ -1,7 +1,5 @@
 """Describes TLS failures in plain words. It does not import `ssl`, which is slow to load."""
 
-from __future__ import annotations
-
 import re
 
 # OpenSSL's prefix and source position, as in "[SSL: CODE] text (_ssl.c:1006)".

@@ -1,7 +1,5 @@
 """TLS as a byte filter: the core's, or one on the `ssl` module where that cannot be used."""
 
-from __future__ import annotations
-
 import _ssl
 import os
 import ssl

@@ -1,7 +1,5 @@
 """Holder: who presents a certificate. It does not import `ssl`, which is slow to load."""
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import NamedTuple
 

@@ -1,15 +1,11 @@
 """Makes SSL contexts from certificate files, with errors that name the file and its problem."""
 
-from __future__ import annotations
-
 import contextlib
 import ssl
 from collections.abc import Callable, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from velocity._core.errors import ConfigError
-
-T = TypeVar("T")
 
 
 def load_context(paths: Sequence[str], server: bool, check_hostname: bool) -> ssl.SSLContext:
@@ -66,7 +62,7 @@ def _read_file(path: str) -> bytes:
         return file.read()
 
 
-def _use(prefix: str, path: str, load: Callable[..., T], *args: Any, cert: str = "") -> T:
+def _use[T](prefix: str, path: str, load: Callable[..., T], *args: Any, cert: str = "") -> T:
     """Run `load`, and explain its failure. If it loads a key, `cert` names the certificate."""
     try:
         return load(*args)

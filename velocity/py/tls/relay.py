@@ -1,7 +1,5 @@
 """Relay: terminates TLS for a server whose core cannot do that. It only copies bytes."""
 
-from __future__ import annotations
-
 import _socket
 import contextlib
 import socket
@@ -60,7 +58,7 @@ class Relay:
         except ssl.SSLError as error:
             self._warn(without_internals(str(error)))
             self._linger()
-        except (OSError, RuntimeError):
+        except OSError, RuntimeError:
             pass  # the client has disconnected, or no thread can be started
         finally:
             self._shut_down()

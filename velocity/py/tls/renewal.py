@@ -5,12 +5,10 @@ go through the same handshakes, in memory, and the new one must pass each that t
 A server whose `ca` did not issue its certificate therefore needs no renewal from that CA.
 """
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import NamedTuple
 
 from velocity._core.errors import ConfigError
@@ -83,7 +81,7 @@ class _Renewal:
             yield from self._name_problems()
 
     def _validity_problems(self) -> Iterator[str]:
-        own, now = self._new.chain[0], datetime.now(timezone.utc)
+        own, now = self._new.chain[0], datetime.now(UTC)
         if own.end < now:
             yield f"expired on {own.end:%Y-%m-%d %H:%M} UTC"
         if own.start > now:

@@ -2,8 +2,6 @@
 blocking. `ssl.SSLSocket` supports neither, and batching and multiplexing need both.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import time

@@ -3,13 +3,11 @@
 It verifies nothing. Its input is a configured file, or a chain that OpenSSL has verified.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 from collections.abc import Iterator
 from contextlib import suppress
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from functools import lru_cache
 from typing import NamedTuple
 
@@ -116,7 +114,7 @@ def _time(time: _Element) -> datetime:
         text = ("20" if text < "50" else "19") + text
     year, rest = int(text[:4]), [int(text[at : at + 2]) for at in range(4, 14, 2)]
     month, day, hour, minute, second = rest
-    return datetime(year, month, day, hour, minute, second, tzinfo=timezone.utc)
+    return datetime(year, month, day, hour, minute, second, tzinfo=UTC)
 
 
 def _elements(data: bytes) -> Iterator[_Element]:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import threading
 import time
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING
 
 from velocity._core.engine import set_fixed_time
@@ -17,7 +17,7 @@ from velocity._core.engine import set_fixed_time
 if TYPE_CHECKING:
     import random
 
-_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 TICK_READINGS = 64  # enough for a clock that counts microseconds to advance
 GAP_MAX = 1_000_000_000  # ns
 
@@ -89,7 +89,7 @@ def random_fraction() -> float:
 def now() -> datetime:
     if _fixed.ns:
         return _EPOCH + timedelta(microseconds=_fixed.ns // 1000)
-    return datetime.now(timezone.utc)
+    return datetime.now(UTC)
 
 
 def next_number() -> int:

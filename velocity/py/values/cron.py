@@ -1,11 +1,9 @@
 """Cron expressions: their fields, the search for the next match, and the five-field syntax."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from datetime import date, datetime, time, timedelta, timezone, tzinfo
+from datetime import UTC, date, datetime, time, timedelta, tzinfo
 from functools import lru_cache
 from typing import NamedTuple
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
@@ -89,8 +87,8 @@ class Expression:
         """
         if not self.is_fixed:
             return self.next_match(moment, zone, LEAP_YEARS_APART)
-        wall = _wall(moment, zone).replace(tzinfo=timezone.utc)
-        while match := self.next_match(wall, timezone.utc, LEAP_YEARS_APART):
+        wall = _wall(moment, zone).replace(tzinfo=UTC)
+        while match := self.next_match(wall, UTC, LEAP_YEARS_APART):
             if (reached := _first_reached(match, zone)) > moment:
                 return reached
             wall = match
@@ -215,7 +213,7 @@ def _number(text: str, names: dict[str, int]) -> int:
 
 def zone_named(name: str) -> tzinfo:
     if name in ("", "UTC"):
-        return timezone.utc
+        return UTC
     try:
         return ZoneInfo(name)
     except (ZoneInfoNotFoundError, ValueError, OSError) as error:
@@ -224,7 +222,7 @@ def zone_named(name: str) -> tzinfo:
 
 def _first_reached(wall: datetime, zone: tzinfo) -> datetime:
     """Return the first second (UTC) at which the zone's clock shows this time or a later one."""
-    by_old, by_new = (wall.replace(tzinfo=zone, fold=n).astimezone(timezone.utc) for n in (0, 1))
+    by_old, by_new = (wall.replace(tzinfo=zone, fold=n).astimezone(UTC) for n in (0, 1))
     is_skipped = by_new < by_old  # by the offsets before and after a change (PEP 495)
     return _last_of(by_new, by_old, zone) + _SECOND if is_skipped else by_old
 
@@ -233,8 +231,8 @@ def _spans(day: date, zone: tzinfo) -> Iterator[tuple[datetime, datetime]]:
     """Yield the first and last second (UTC) of each part of a day with a constant UTC offset."""
     midnight = datetime.combine(day, time(), zone)
     next_midnight = midnight + _DAY
-    first = min(midnight.replace(fold=fold).astimezone(timezone.utc) for fold in (0, 1))
-    end = max(next_midnight.replace(fold=fold).astimezone(timezone.utc) for fold in (0, 1))
+    first = min(midnight.replace(fold=fold).astimezone(UTC) for fold in (0, 1))
+    end = max(next_midnight.replace(fold=fold).astimezone(UTC) for fold in (0, 1))
     if end - first == _DAY and _offset(first, zone) == _offset(end, zone):
         yield first, end - _SECOND
         return

@@ -4,8 +4,6 @@ Python's operators on decimals, including unary minus and abs(), use the thread'
 does comparing one with a float. Use the methods of these contexts instead, so that replicas agree.
 """
 
-from __future__ import annotations
-
 from decimal import (
     MAX_EMAX,
     MAX_PREC,

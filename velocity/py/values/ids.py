@@ -4,8 +4,6 @@ An id is a ULID: 48 bits of milliseconds and 80 random bits in Crockford's base 
 each id is greater than the previous one, even if the clock goes back. Thread-safe.
 """
 
-from __future__ import annotations
-
 from velocity._core.engine import IdGenerator
 from velocity.py.values.clock import next_number
 

@@ -2,8 +2,6 @@
 datetimes. It does not import `decimal`, which would delay every start.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import date, datetime
 from typing import Any

@@ -5,8 +5,6 @@ datetimes. Numbers compare exactly across int, float and decimal, with NaN first
 equal keys if and only if they are equal.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

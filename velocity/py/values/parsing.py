@@ -5,10 +5,8 @@ cannot convert. Replicas must agree, so the syntax is fixed here: that of `fromi
 the Python version.
 """
 
-from __future__ import annotations
-
 import re
-from datetime import date, datetime, time, timedelta, timezone
+from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
 
 from velocity.py.values.decimals import EXACT, is_storable, to_decimal
@@ -103,5 +101,5 @@ def _moment(value: object) -> date:
 
 def _zone(offset: str) -> timezone:
     if offset in "Zz":
-        return timezone.utc
+        return UTC
     return timezone(timedelta(hours=int(offset[:3]), minutes=int(offset[0] + offset[-2:])))

@@ -4,22 +4,18 @@
 sorts runs of the input, and then merges the parts of all runs that lie between two sampled keys.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice
-from typing import Any, TypeVar
+from typing import Any
 
 from velocity._core.limits import LongList, check
-
-T = TypeVar("T")
 
 BLOCK = 1 << 14  # items of one step
 SAMPLES = 32  # keys of each run
 _SIZED = list, dict, set
 
 
-def in_order(items: Iterable[T], key: Callable[[T], Any] | None = None) -> list[T]:
+def in_order[T](items: Iterable[T], key: Callable[[T], Any] | None = None) -> list[T]:
     """Return what `sorted` does. A long result is a LongList, so it must not become a value."""
     if isinstance(items, _SIZED) and len(items) < BLOCK:
         return sorted(items, key=key)
@@ -39,7 +35,7 @@ def in_order(items: Iterable[T], key: Callable[[T], Any] | None = None) -> list[
     return ordered
 
 
-def _keys(items: list[T], key: Callable[[T], Any]) -> list[Any]:
+def _keys[T](items: list[T], key: Callable[[T], Any]) -> list[Any]:
     keys: list[Any] = LongList()
     for start in range(0, len(items), BLOCK):
         keys += map(key, items[start : start + BLOCK])

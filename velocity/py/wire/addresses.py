@@ -1,7 +1,5 @@
 """Addresses: HOST:PORT, [IPV6]:PORT and unix:PATH."""
 
-from __future__ import annotations
-
 import ipaddress
 import os
 import socket

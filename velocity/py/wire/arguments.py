@@ -4,8 +4,6 @@ A document is a mapping or a model. A duration or container outside of one there
 call: a time to live, or a list of IDs, fields or operations.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, MappingView, Sequence, Set
 from datetime import timedelta
 from typing import Any, NamedTuple

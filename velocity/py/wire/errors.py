@@ -3,8 +3,6 @@
 Only VelocityDB's own and Python's built-in classes are instantiated.
 """
 
-from __future__ import annotations
-
 import builtins
 import sys
 from typing import Any

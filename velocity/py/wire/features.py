@@ -5,8 +5,6 @@ frames, methods and arguments that it does not support. The names are part of th
 change. docs/internals/wire-protocol.md describes each.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

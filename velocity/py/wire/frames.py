@@ -4,8 +4,6 @@ A message that is too large for one frame is split into fragments. All but the l
 MORE.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import struct

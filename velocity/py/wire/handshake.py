@@ -1,7 +1,5 @@
 """The handshake: the client offers a range of protocol versions, and the server chooses one."""
 
-from __future__ import annotations
-
 import math
 import struct
 from typing import Any
@@ -60,7 +58,7 @@ def check_hello(payload: bytes) -> dict[str, Any]:
         )
     try:
         options = decoded(payload[_HELLO.size :])
-    except (ValueError, VelocityError):
+    except ValueError, VelocityError:
         raise FrameError("invalid handshake: the client's options are malformed") from None
     timeout = options.get("timeout", math.inf)
     if type(timeout) not in (int, float) or not timeout > 0:

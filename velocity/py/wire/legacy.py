@@ -3,8 +3,6 @@
 No other module parses one of our messages (tests/unit/test_tidy_messages.py).
 """
 
-from __future__ import annotations
-
 import re
 
 from velocity._core.errors import VelocityError

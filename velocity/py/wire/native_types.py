@@ -1,7 +1,5 @@
 """How clients, servers and nodes recognize a collection with native types: by its number."""
 
-from __future__ import annotations
-
 NATIVE_BIT = 1 << 30
 
 

@@ -1,7 +1,5 @@
 """The options of TCP connections, which are the same at both ends."""
 
-from __future__ import annotations
-
 import socket
 
 from velocity.py.platform.sockets import TCP_KEEPIDLE, set_option

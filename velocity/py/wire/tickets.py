@@ -1,7 +1,5 @@
 """The ticket of an error, which names the origin of a write whose outcome is unknown."""
 
-from __future__ import annotations
-
 import re
 
 from velocity._core.errors import QueryError

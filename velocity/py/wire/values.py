@@ -5,8 +5,6 @@ begins with its kind, and `_unmark` rebuilds the value on the other side. Only t
 are ever constructed, whatever the input.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Compares what a cluster has stored with the journal of its clients."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from itertools import chain, pairwise
 

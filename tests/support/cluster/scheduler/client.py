@@ -7,8 +7,6 @@ appends each event to the journal at once. The first line on stdin stops the pro
 of stdin the rest.
 """
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import itertools

@@ -5,8 +5,6 @@ of faults, but not the timing of threads. A failed run keeps the data, the log o
 clients' journal.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import os

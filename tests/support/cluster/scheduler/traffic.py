@@ -1,7 +1,5 @@
 """Runs the client processes on a deployment, and follows their journal."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The methods of a collection."""
 
-from __future__ import annotations
-
 from functools import partial
 from tempfile import NamedTemporaryFile
 

@@ -1,7 +1,5 @@
 """The methods of a database."""
 
-from __future__ import annotations
-
 from support.growth.case import Case, drain
 from support.growth.cases.collection import NEW, PAGES, VISIT, Atomic, Indexed, ten
 from support.growth.counts import SCAN, STREAM

@@ -1,7 +1,5 @@
 """The internal methods, which exist only in the wire protocol. Each case sends its own directly."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The methods of queues, jobs and locks."""
 
-from __future__ import annotations
-
 import select
 import threading
 from functools import partial

@@ -1,7 +1,5 @@
 """The methods of a transaction. Each case also includes an earlier write and the commit."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any

@@ -1,6 +1,6 @@
 """Resumes APScheduler's jobs: one with each trigger, a paused one and an overdue one."""
 
-from datetime import timezone
+from datetime import UTC
 
 from apscheduler.schedulers.background import BackgroundScheduler
 
@@ -29,7 +29,7 @@ def describe(scheduler: BackgroundScheduler) -> list:
 
 def resume(url: str, stored: dict) -> dict:
     store = {"type": "velocity", "url": url}  # selected by its entry point
-    scheduler = BackgroundScheduler({"apscheduler.jobstores.default": store}, timezone=timezone.utc)
+    scheduler = BackgroundScheduler({"apscheduler.jobstores.default": store}, timezone=UTC)
     scheduler.start(paused=True)
     before = describe(scheduler)
     scheduler.resume()

@@ -1,6 +1,6 @@
 """Resumes a scheduler that was killed during one run, while another waited for a thread."""
 
-from datetime import timezone
+from datetime import UTC
 
 from apscheduler.executors.pool import ThreadPoolExecutor
 from apscheduler.schedulers.background import BackgroundScheduler
@@ -19,7 +19,7 @@ def resume(url: str, stored: dict) -> list[str]:
     scheduler = BackgroundScheduler(
         jobstores={"default": JobStore(url, lease=600, rerun=True)},
         executors={"default": ThreadPoolExecutor(1)},
-        timezone=timezone.utc,
+        timezone=UTC,
     )
     scheduler.start()
     eventually(lambda: len(runs) >= 2)

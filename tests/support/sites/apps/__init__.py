@@ -1,7 +1,5 @@
 """One application for each framework, and what they have in common."""
 
-from __future__ import annotations
-
 import os
 import time
 

@@ -5,7 +5,7 @@ job to a store without it.
 """
 
 import contextlib
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 from apscheduler.events import EVENT_JOB_EXECUTED
 from apscheduler.schedulers.background import BackgroundScheduler
@@ -41,6 +41,6 @@ for _ in attempts():  # gunicorn exits if a worker cannot start
 
 @serving
 def application(number, payload):
-    due = datetime.now(timezone.utc) + timedelta(seconds=0 if number % 5 else 2)
+    due = datetime.now(UTC) + timedelta(seconds=0 if number % 5 else 2)
     scheduler.add_job(perform, args=(number, payload), run_date=due)
     scheduler.add_job(record, args=("once", number), jobstore="once")

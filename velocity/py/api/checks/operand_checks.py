@@ -1,7 +1,5 @@
 """The checks (sampling.py) for operands that cannot match the values of a native collection."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import date, datetime
 from decimal import Decimal

@@ -105,7 +105,7 @@ class Sampler:
                     raise QueryError.from_error(finding)
                 if finding:
                     warn_application(finding)
-            except (QueryError, UsageWarning):
+            except QueryError, UsageWarning:
                 self._uses[check] = 0  # the caller may fix the documents, and try again
                 raise
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial, wraps
-from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import doubtful_operands
 from velocity._core.usage import (
@@ -28,9 +28,6 @@ else:
     joins = Deferred(globals(), "velocity.py.api.typed.joins")
     operand_checks = Deferred(globals(), "velocity.py.api.checks.operand_checks")
     sampling = Deferred(globals(), "velocity.py.api.checks.sampling")
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 Check = Callable[[tuple[Any, ...], dict[str, Any]], None]  # takes the arguments of a call
@@ -169,7 +166,7 @@ def _check_query_in(transaction: Any, collection: Any, filter: Any) -> None:
         check_query(transaction._handle(collection), filter)
 
 
-def checks_arguments(function: Callable[P, T]) -> Callable[P, T]:
+def checks_arguments[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     """Make a method warn like that of Collection. It may take a collection's name first."""
     name = function.__name__
     skipped = 2 if function.__code__.co_varnames[1] == "collection" else 1
@@ -188,7 +185,7 @@ def checks_arguments(function: Callable[P, T]) -> Callable[P, T]:
     return call
 
 
-def checks_position(function: Callable[P, T]) -> Callable[P, T]:
+def checks_position[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     """Warn of a projection in the position of `sort`, in a third of the time of `checks_arguments`.
 
     The method makes its other checks itself.

@@ -10,7 +10,7 @@ and in interface.py. Every program imports this package, so it defers the module
 from __future__ import annotations
 
 from collections.abc import ItemsView, Iterator, KeysView, Mapping, MutableMapping, ValuesView
-from typing import TYPE_CHECKING, Any, TypeVar, overload
+from typing import TYPE_CHECKING, Any, overload
 
 from velocity._core.document import Document
 from velocity._core.errors import DuplicateKeyError, NotFoundError, SchemaError
@@ -34,7 +34,6 @@ else:
 
 __all__ = ["REQUIRED", "Collection", "Filter", "Level", "Objects", "ScannedKeys", "ScannedValues"]
 
-T = TypeVar("T")
 
 REQUIRED: Any = object()  # pop has no default
 
@@ -131,7 +130,7 @@ class Collection(  # type: ignore[misc]  # `update` changes one document, unlike
     @overload
     def pop(self, id: str) -> Document: ...
     @overload
-    def pop(self, id: str, default: T) -> Document | T: ...
+    def pop[T](self, id: str, default: T) -> Document | T: ...
     @intercepted
     def pop(self, id: str, default: Any = REQUIRED) -> Any:
         """Atomically delete a document and return it.
@@ -220,7 +219,7 @@ class Collection(  # type: ignore[misc]  # `update` changes one document, unlike
         return JobStore(self)
 
 
-class ScannedValues(ValuesView[T]):
+class ScannedValues[T](ValuesView[T]):
     """The values of a plain or typed collection, as its `scan` yields them."""
 
     __slots__ = ()

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING, Any, TypeVar, overload
+from typing import TYPE_CHECKING, Any, overload
 
 from velocity._core.document import Document
 from velocity._core.engine import CASResult
@@ -30,8 +30,6 @@ else:
     bulk = Deferred(globals(), "velocity.py.api.writes.bulk")
     filtered_writes = Deferred(globals(), "velocity.py.api.writes.filtered_writes")
 
-T = TypeVar("T")
-
 
 class CollectionDocuments(CollectionDefinition):
     """The methods of `Collection` that address documents by id."""
@@ -43,7 +41,7 @@ class CollectionDocuments(CollectionDefinition):
         self, id: str, default: None = None, *, consistency: Level = None
     ) -> Document | None: ...
     @overload
-    def get(self, id: str, default: T, *, consistency: Level = None) -> Document | T: ...
+    def get[T](self, id: str, default: T, *, consistency: Level = None) -> Document | T: ...
     @intercepted
     def get(self: Collection, id: str, default: Any = None, *, consistency: Level = None) -> Any:
         """Return the document with this id, or `default` if it does not exist.

@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterable
 from contextlib import closing
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Unpack
 
 from velocity._core.engine import ColumnsBase, Scan
 from velocity._core.limits import checked
@@ -20,8 +20,6 @@ from velocity.py.language.id_field import ID
 from velocity.py.runtime.deferred import Deferred
 
 if TYPE_CHECKING:
-    from typing_extensions import Unpack
-
     from velocity.py.api.collection import Collection
     from velocity.py.api.dataframes.columns import ColumnSource
     from velocity.py.api.writes import bulk

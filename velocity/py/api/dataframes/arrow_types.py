@@ -1,7 +1,5 @@
 """Infers the Arrow types of field values, for tables in memory and for exported files."""
 
-from __future__ import annotations
-
 from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
 from typing import Any

@@ -5,8 +5,6 @@ views of its memory. Rows are in id order unless there is a filter, and columns 
 together are aligned. numpy and pyarrow are imported on first use. All functions are thread-safe.
 """
 
-from __future__ import annotations
-
 import datetime as dt
 import sys
 from collections.abc import Callable, Iterable, Mapping, Set
@@ -24,7 +22,7 @@ from velocity.py.api.dataframes.arrow_types import array_of
 from velocity.py.api.dataframes.nested_arrays import bitmap, naive_times, nested_array
 from velocity.py.api.dataframes.shapes import EXACT_MAX
 from velocity.py.api.registry import CONVERTED_STREAM, EMPTY_DEFINITION, UNIQUE_NAMES, load
-from velocity.py.language.expressions.time_zones import UTC, offset_of
+from velocity.py.language.expressions.time_zones import DEFAULT_ZONE, offset_of
 from velocity.py.language.id_field import ID
 from velocity.py.runtime.deferred import import_module
 from velocity.py.runtime.extras import missing_extra
@@ -204,8 +202,8 @@ def _with_index(data: Any) -> Any:
 
 def fixed_zone(timezone: str | None) -> dt.timezone | None:
     """Return the fixed time zone that the argument of `put_arrow` names."""
-    if timezone is None or timezone == UTC:
-        return None if timezone is None else dt.timezone.utc
+    if timezone is None or timezone == DEFAULT_ZONE:
+        return None if timezone is None else dt.UTC
     offset = offset_of(timezone) if isinstance(timezone, str) else None
     if offset is None:
         raise SchemaError(

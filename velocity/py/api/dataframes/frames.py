@@ -1,7 +1,5 @@
 """pandas DataFrames of collections and query results. They hold the values of any column."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 

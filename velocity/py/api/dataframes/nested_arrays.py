@@ -3,8 +3,6 @@
 The types are those that `arrow_types.array_of` gives the same values as Python objects.
 """
 
-from __future__ import annotations
-
 from datetime import date, datetime, timedelta
 from typing import Any
 

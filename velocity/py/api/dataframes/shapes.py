@@ -1,7 +1,5 @@
 """Summaries of the values of a field, from which a table derives the type of its column."""
 
-from __future__ import annotations
-
 import math
 from datetime import datetime, timedelta
 from decimal import Decimal

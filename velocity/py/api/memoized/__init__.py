@@ -1,7 +1,5 @@
 """`db.memoize`, which caches the results of functions in a collection."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

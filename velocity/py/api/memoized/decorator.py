@@ -3,21 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, overload
+from typing import TYPE_CHECKING, Any, overload
 
 from velocity._core.foreign import TimeToLive
 
 if TYPE_CHECKING:
     from velocity.py.api.memoized.functions import Memoized
 
-P = ParamSpec("P")
-T = TypeVar("T")
-
 
 @overload
-def memoize(self: object, function: Callable[P, T], /) -> Memoized[P, T]: ...
+def memoize[**P, T](self: object, function: Callable[P, T], /) -> Memoized[P, T]: ...
 @overload
-def memoize(
+def memoize[**P, T](
     self: object,
     /,
     *,

@@ -19,7 +19,7 @@ import weakref
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Generic, NamedTuple, ParamSpec, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from velocity._core.codec import Codec
 from velocity._core.engine import WouldBlock, without_commit_wait
@@ -42,9 +42,6 @@ if TYPE_CHECKING:
     from velocity._core.document import Document
     from velocity.py.api.database import VelocityDB
 
-P = ParamSpec("P")
-T = TypeVar("T")
-R = TypeVar("R", covariant=True)
 
 _RESULT = "result"  # the field that holds the result
 _DONE: Future[None] = Future()
@@ -52,7 +49,7 @@ _DONE.set_result(None)
 _OWNER = "owner of untagged results"  # not a possible id of a result
 
 
-class Memoized(Protocol, Generic[P, R]):
+class Memoized[**P, R](Protocol):
     """A function whose results are cached, as returned by `VelocityDB.memoize`."""
 
     @property

@@ -10,8 +10,6 @@ function may change it. Any other mutable object, such as a connection, counts o
 Live functions that differ only in which objects they have are numbered in the order of decoration.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import dis
 import functools

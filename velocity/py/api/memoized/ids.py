@@ -5,8 +5,6 @@ which is never loaded. So 1, 1.0 and True differ, as do a list and a tuple. Ids 
 the id of given arguments must be the same in every process and release.
 """
 
-from __future__ import annotations
-
 import hashlib
 import io
 import pickle

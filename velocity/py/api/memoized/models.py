@@ -1,7 +1,5 @@
 """The results of memoized functions that are instances of models."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Mapping
 from typing import Any

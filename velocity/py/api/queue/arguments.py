@@ -1,11 +1,9 @@
 """Checks the arguments of queue and lock calls. Durations and times become ints of ns."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Iterable, Mapping
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from velocity._core.errors import QueryError, VelocityError
@@ -20,8 +18,8 @@ SECONDS_MAX = 100 * 31_557_600  # 100 years, as for a time to live
 SECONDS_MIN = 0.001  # of a lease or a time to live
 UNSET, FOREVER = -1, 2**63 - 1  # as in db/queue_state.h
 TOPIC_MAX = 255  # bytes
-EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
-_TIME_MAX = datetime(2200, 1, 1, tzinfo=timezone.utc)  # ns since 1970 fit in 64 bits
+EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+_TIME_MAX = datetime(2200, 1, 1, tzinfo=UTC)  # ns since 1970 fit in 64 bits
 
 
 def _seconds(value: Any) -> float:

@@ -1,7 +1,5 @@
 """The documents of a queue's collection. docs/internals/queue.md describes their fields."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

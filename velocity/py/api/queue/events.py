@@ -1,7 +1,5 @@
 """The events of a job, as in queue/states.h. Their values are part of the wire protocol."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 

@@ -7,12 +7,11 @@ import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Any, Generic, Literal, NamedTuple
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 from velocity._core.document import Document
 from velocity._core.errors import QueryError
 from velocity.py.api.queue.arguments import EPOCH
-from velocity.py.api.queue.defaults import Body
 from velocity.py.api.queue.documents import BLOCKED
 from velocity.py.api.queue.settings import stored_settings
 from velocity.py.api.queue.transitions import NO_RULES, PROMOTION, Rules, transition
@@ -25,7 +24,7 @@ STATES: tuple[State, ...] = "delayed", "ready", "held", "done", "dead"
 
 
 @dataclass(frozen=True)
-class JobInfo(Generic[Body]):
+class JobInfo[Body = Any]:
     """The state of a job at one moment, as returned by `Queue.get`, `Queue.wait` and `Queue.list`.
 
     Attributes:
@@ -94,7 +93,7 @@ class Place(NamedTuple):
             if all(type(n) is int and -(2**63) <= n < 2**63 for n in numbers):
                 if 0 <= place.state < len(STATES) and str.encode(place.id):
                     return place
-        except (TypeError, ValueError, RecursionError):
+        except TypeError, ValueError, RecursionError:
             pass
         raise QueryError(f"after must be the cursor of a job, got {cursor!r:.80}")
 

@@ -7,7 +7,7 @@ import os
 import sys
 from collections.abc import Sequence
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Generic, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn
 
 from velocity._core.document import Document
 from velocity._core.engine import JobBase, WouldBlock, check_write, make_jobs
@@ -16,7 +16,6 @@ from velocity._core.usage import forwarder
 from velocity._core.waiting import steady_clock
 from velocity.py.api.queue import defaults
 from velocity.py.api.queue.arguments import SECOND, SECONDS_MIN, UNSET, Seconds, duration
-from velocity.py.api.queue.defaults import Body
 from velocity.py.api.queue.documents import is_held
 from velocity.py.api.queue.events import DONE, EXTEND, FAIL, RELEASE, RETRY, RETURN
 from velocity.py.api.queue.info import lease_end
@@ -33,7 +32,7 @@ if TYPE_CHECKING:
 ERROR_MAX = 10_000  # characters of an exception's description, and of its traceback
 
 
-class Job(JobBase, Generic[Body]):
+class Job[Body = Any](JobBase):
     """A job that this process has claimed. `Queue.claim` returns it.
 
     Settle it with `done`, `retry`, `fail` or `release`. Until then its lease is renewed in the
@@ -252,7 +251,7 @@ def job_of_receipt(queue: Queue, receipt: str) -> Job:
         token, fence = int(token_text, 16), int(fence_text, 16)
         if not id or not 0 <= token < 2**63:
             raise ValueError
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise QueryError(f"receipt must be the receipt of a job, got {receipt!r:.80}") from None
     jobs = queue._state.store.jobs
     document, stored = jobs.get(id), stored_settings(jobs)

@@ -3,8 +3,6 @@
 A lease counts from the time in the claim, which is chosen before the claim is durable.
 """
 
-from __future__ import annotations
-
 import math
 from contextlib import suppress
 

@@ -3,8 +3,6 @@
 A renewal writes only the lease document of such a job, whose stored `due` is therefore later.
 """
 
-from __future__ import annotations
-
 import heapq
 import sys
 from collections.abc import Generator, Mapping, Set
@@ -169,7 +167,7 @@ class _LocalQueries(CollectionHandle):
         skip: int = 0,
         limit: int | None = None,
         names: Set[str] | None = None,
-    ) -> Generator[Document, None, None]:
+    ) -> Generator[Document]:
         page = Page(order, limit, skip)
         options: dict[str, Any] = {"consistency": self._consistency}
         if names is not None:

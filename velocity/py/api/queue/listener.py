@@ -1,7 +1,5 @@
 """Listener: a file descriptor that is readable when a claim may succeed."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 import os

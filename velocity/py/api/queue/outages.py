@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import new_token
 from velocity._core.errors import (
@@ -24,7 +24,6 @@ if TYPE_CHECKING:
 
     from velocity.py.api.queue.job import Job
 
-T = TypeVar("T")
 
 RESENDS = 3  # of a call whose outcome is unknown
 DELAY_MIN, DELAY_MAX = 0.05, 2.0  # seconds
@@ -36,7 +35,7 @@ def is_transient(error: BaseException) -> bool:
     return isinstance(error, TRANSIENT) or hasattr(error, "outcome")  # a node may resume
 
 
-def with_resends(call: Callable[..., T], *args: Any, **kwargs: Any) -> T:
+def with_resends[T](call: Callable[..., T], *args: Any, **kwargs: Any) -> T:
     """Make an idempotent call, and repeat it while its outcome is unknown."""
     try:
         return call(*args, **kwargs)
@@ -44,7 +43,9 @@ def with_resends(call: Callable[..., T], *args: Any, **kwargs: Any) -> T:
         return resend_after(error, call, *args, **kwargs)
 
 
-def resend_after(error: UnavailableError, call: Callable[..., T], *args: Any, **kwargs: Any) -> T:
+def resend_after[T](
+    error: UnavailableError, call: Callable[..., T], *args: Any, **kwargs: Any
+) -> T:
     """Repeat a call that has failed with this error, while its outcome is unknown."""
     for _ in range(RESENDS if error.outcome == "unknown" else 0):
         try:

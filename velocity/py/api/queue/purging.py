@@ -1,7 +1,5 @@
 """Removes the jobs that wait, wherever they are stored, and cancelled jobs without a worker."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 
@@ -19,7 +17,7 @@ BATCH = 10_000  # jobs
 def purge(store: JobStore, topic: Mapping[str, str]) -> int:
     try:
         total = _purge_held(store, topic)
-    except (MemoryLimitError, StorageError):  # that needs space, which the deletes free
+    except MemoryLimitError, StorageError:  # that needs space, which the deletes free
         return _purge_waiting(store, topic) + _purge_held(store, topic)
     return total + _purge_waiting(store, topic)
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime, tzinfo
 from functools import cached_property
 from threading import Event
-from typing import TYPE_CHECKING, Any, Generic, NoReturn, overload
+from typing import TYPE_CHECKING, Any, NoReturn, overload
 
 from velocity._core.engine import QueueBase, QueueCalls, Renewer, check_write, make_jobs, new_job_id
 from velocity._core.errors import QueryError, SchemaError, UnavailableError
@@ -33,7 +33,7 @@ from velocity.py.api.queue.arguments import (
     timing,
     unknown_claim_argument,
 )
-from velocity.py.api.queue.defaults import UNCHANGED, Body
+from velocity.py.api.queue.defaults import UNCHANGED
 from velocity.py.api.queue.info import JobInfo
 from velocity.py.api.queue.job import Job, complete_all, job_of_receipt
 from velocity.py.api.queue.late_claims import confirmed
@@ -51,7 +51,7 @@ if TYPE_CHECKING:
 LATE_CLAIMS_MAX = 4  # whose leases have ended before their replies, in one call
 
 
-class Queue(Generic[Body]):
+class Queue[Body = Any]:
     """A job queue, as returned by `VelocityDB.queue`. All methods are thread-safe.
 
     Delivery is at least once: a job returns to the queue if its worker dies or loses its lease. For

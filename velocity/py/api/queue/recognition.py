@@ -1,7 +1,5 @@
 """Recognizes the documents of a queue by their contents, because an export has no indexes."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

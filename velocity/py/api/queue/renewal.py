@@ -1,7 +1,5 @@
 """Renewal: the thread that renews the leases of one queue, and gives them up when it stops."""
 
-from __future__ import annotations
-
 import threading
 
 from velocity._core.engine import Renewer

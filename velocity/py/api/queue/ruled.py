@@ -1,7 +1,5 @@
 """RuledJobStore: what the queues with rules have in common."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from velocity.py.api.queue.arguments import SECOND, UNSET

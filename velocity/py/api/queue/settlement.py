@@ -1,7 +1,5 @@
 """Settlement: stores the outcomes of a worker's handlers, separately or in batches."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Iterable

@@ -8,8 +8,6 @@ Every step occupies a slot, so there is a runner for each. A runner that leaves 
 one other, which does the same. Handlers that do not block thus run without thread switches.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from collections.abc import Callable

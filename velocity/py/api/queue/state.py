@@ -7,7 +7,7 @@ import time
 import weakref
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
 from velocity._core.engine import (
@@ -38,7 +38,6 @@ from velocity.py.runtime.threads import native_lock
 if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
 
-T = TypeVar("T")
 
 _CLAIM_WAIT = 1.0  # seconds, at exit
 _STATES_AFTER = {
@@ -257,7 +256,7 @@ class QueueState(QueueStateBase):
                 backoff.pause(end)
             check_main_thread()
 
-    def interruptibly(self, limits: Limits, wait: Callable[..., T], *args: Any) -> T:
+    def interruptibly[T](self, limits: Limits, wait: Callable[..., T], *args: Any) -> T:
         """Run a wait within limits that `close` cancels."""
         self._waits.add(limits)
         try:

@@ -271,7 +271,7 @@ class JobStore:
         """Return False if a job has changed since it was read."""
         try:
             self.jobs._backend.apply(plain_ops(ops))
-        except (ConflictError, NotFoundError):  # the next read reports a dropped collection
+        except ConflictError, NotFoundError:  # the next read reports a dropped collection
             return False
         return True
 

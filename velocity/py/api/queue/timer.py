@@ -3,8 +3,6 @@
 It also brings schedules forward after the clock has been set back.
 """
 
-from __future__ import annotations
-
 import math
 import threading
 import time
@@ -80,7 +78,7 @@ def _run(state: QueueState, limits: Limits) -> None:
             except VelocityError as error:
                 if not limits.cancelled:
                     time.sleep(outage.delay_after(error))
-    except (DatabaseClosedError, NotFoundError):
+    except DatabaseClosedError, NotFoundError:
         pass
     except VelocityError as error:
         logger.error("cannot %s in this process: %s", action, error)

@@ -3,8 +3,6 @@
 Nothing here reads a clock or a database. Times and durations are in ns.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Literal, NamedTuple
 

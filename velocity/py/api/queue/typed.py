@@ -1,7 +1,6 @@
 """TypedQueue: a queue whose bodies are instances of a model."""
 
-from __future__ import annotations
-
+import builtins
 import dataclasses
 from collections.abc import Iterable
 from functools import cached_property
@@ -11,7 +10,6 @@ from velocity._core.errors import QueryError, SchemaError
 from velocity._core.foreign import Default
 from velocity._core.usage import forwarder
 from velocity.py.api.queue.arguments import checked_bodies
-from velocity.py.api.queue.defaults import Body
 from velocity.py.api.queue.info import JobInfo
 from velocity.py.api.queue.job import Job
 from velocity.py.api.queue.queue import Queue
@@ -20,7 +18,7 @@ from velocity.py.schema.places import Place
 from velocity.py.schema.validated import Declarations
 
 
-class BodyBinding(Binding[Body]):
+class BodyBinding[Body = Any](Binding[Body]):
     """Unlike a document, a body has no id or version field, and need not be an object."""
 
     def __init__(self, *arguments: Any) -> None:
@@ -43,7 +41,7 @@ def body_binding(model: Any, default: Default | None) -> Binding[Any]:
     return binding_of(model, (None, None, None), default, BodyBinding)
 
 
-class _TypedJob(Job[Body]):
+class _TypedJob[Body = Any](Job[Body]):
     """Converts its body on first use, so that an invalid one fails the attempt, not the claim."""
 
     _queue: TypedQueue[Body]
@@ -70,7 +68,7 @@ class _InvalidJobInfo(JobInfo[Any]):
         raise vars(self)["_error"]
 
 
-class TypedQueue(Queue[Body]):
+class TypedQueue[Body = Any](Queue[Body]):
     _job_class = _TypedJob
 
     def __init__(self, binding: Binding[Body], *args: Any) -> None:
@@ -95,7 +93,7 @@ class TypedQueue(Queue[Body]):
         return super().put(self._stored_body(body), **options)
 
     @forwarder
-    def put_many(self, bodies: Iterable[Body], **options: Any) -> list[str]:
+    def put_many(self, bodies: Iterable[Body], **options: Any) -> builtins.list[str]:
         if self._binding.is_instance(bodies):  # a pydantic model is iterable
             raise QueryError("bodies must be an iterable of bodies, got one. Use put() for one job")
         return super().put_many([*map(self._stored_body, checked_bodies(bodies))], **options)
@@ -103,5 +101,5 @@ class TypedQueue(Queue[Body]):
     def get(self, id: str) -> JobInfo[Body] | None:
         return (job := super().get(id)) and self._converted(job)
 
-    def list(self, *args: Any, **options: Any) -> list[JobInfo[Body]]:
+    def list(self, *args: Any, **options: Any) -> builtins.list[JobInfo[Body]]:
         return [self._converted(job) for job in super().list(*args, **options)]

@@ -1,7 +1,5 @@
 """JobsView: the handle `Queue.jobs`, which shows only the jobs in a queue's collection."""
 
-from __future__ import annotations
-
 import inspect
 import re
 import sys

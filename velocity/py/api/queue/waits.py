@@ -1,7 +1,5 @@
 """Waits for any of many topics or jobs. Each ends at `end`, a time of the monotonic clock."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 import time

@@ -15,7 +15,7 @@ from functools import partial
 from math import inf
 from operator import attrgetter
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 from weakref import WeakSet
 
 from velocity._core.codec import Codec
@@ -52,7 +52,6 @@ _id_of = attrgetter("id")
 _SUMMARIES = (Group, SortByCount, Count)
 _ALL: Mapping[str, Any] = MappingProxyType({})
 
-S = TypeVar("S")
 PushedDown = tuple[Iterable[Fields], list[Stage]]  # the output of some stages, and the other stages
 
 
@@ -73,7 +72,7 @@ class _Collections:
         # The checks of the compiler, which each call repeats.
         self.checks: list[tuple[Callable[[_Collections, str], object], str]] = []
         # The open queries. Weak, because a nested pipeline can abandon one for each document.
-        self._streams: WeakSet[Generator[Any, None, None]] | None = None
+        self._streams: WeakSet[Generator[Any]] | None = None
         self._found: dict[str, Collection] = {}  # finding one may take a read barrier
 
     def compile(self, pipeline: Any) -> list[Stage]:
@@ -84,7 +83,7 @@ class _Collections:
         except RecursionError:
             raise QueryError("the pipeline is nested too deeply") from None
 
-    def track(self, stream: Generator[Any, None, None]) -> None:
+    def track(self, stream: Generator[Any]) -> None:
         if self._streams is None:
             self._streams = WeakSet()
         self._streams.add(stream)
@@ -324,7 +323,7 @@ def aggregate(collection: Collection, pipeline: Any) -> list[Fields]:
         compiled.release()
 
 
-def stream(collection: Collection, pipeline: Any) -> Generator[Fields, None, None]:
+def stream(collection: Collection, pipeline: Any) -> Generator[Fields]:
     """Run the pipeline of a cursor, and yield its results."""
     if pipeline_shape(pipeline, []) is None:
         pipeline = plain_pipeline(collection, pipeline)
@@ -463,5 +462,5 @@ def _pop_sort_and_slice(stages: list[Stage]) -> tuple[Order, Parameter, Paramete
     )
 
 
-def _pop(stages: list[Stage], kind: type[S]) -> S | None:
+def _pop[S](stages: list[Stage], kind: type[S]) -> S | None:
     return cast(S, stages.pop(0)) if stages and isinstance(stages[0], kind) else None

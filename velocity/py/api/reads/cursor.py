@@ -8,7 +8,7 @@ from collections import deque
 from collections.abc import Callable, Generator, Iterator, Mapping
 from contextlib import closing
 from itertools import islice
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol
 
 from velocity._core.engine import decoded_size, detect_fork
 from velocity._core.errors import QueryError
@@ -27,7 +27,6 @@ if TYPE_CHECKING:
 else:
     aggregation = Deferred(globals(), "velocity.py.api.reads.aggregation")
 
-T = TypeVar("T")
 
 BATCH_BYTES = 4 << 20  # a batch ends with the result that exceeds this
 
@@ -44,7 +43,7 @@ class Batches(Protocol):
         """Release all resources. Idempotent, and does not wait for a concurrent `fetch`."""
 
 
-class Cursor(Iterator[T]):
+class Cursor[T](Iterator[T]):
     """An iterator over the results of a query or a pipeline, which reads them in batches.
 
     `Collection.cursor` and `Collection.aggregate_cursor` return it. It releases its resources after
@@ -147,9 +146,7 @@ class LocalBatches:
 
     def __init__(self, collection: Collection, query: Mapping[str, Any], size: Any) -> None:
         self._size = checked_size("batch_size", size)
-        run: Callable[..., Generator[Any, None, None]] = (
-            aggregation.stream if "pipeline" in query else _found
-        )
+        run: Callable[..., Generator[Any]] = aggregation.stream if "pipeline" in query else _found
         self._results = run(collection, **query)
         self._measure: Callable[[Any], int] = decoded_size if "pipeline" in query else sys.getsizeof
         self._running = released_on_fork(threading.Lock())
@@ -189,7 +186,7 @@ def checked_size(name: str, size: Any) -> int:
 
 def _found(
     collection: Collection, filter: Any, sort: Any, limit: Any, offset: Any, fields: Any
-) -> Generator[Any, None, None]:
+) -> Generator[Any]:
     filter = copied(collection._plain_filter(filter))  # the caller may modify its own
     most, skipped = checked_count("limit", limit), checked_count("offset", offset) or 0
     project = collection._projector(fields, filter)

@@ -1,7 +1,5 @@
 """Gives one call an implicit snapshot of several collections."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager
 

@@ -5,8 +5,6 @@ visible, because the page is fetched again after each. That page is as small as 
 last, so a scan that writes each document fetches few that it does not return.
 """
 
-from __future__ import annotations
-
 import sys
 import threading
 from abc import abstractmethod

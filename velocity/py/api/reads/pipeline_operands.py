@@ -51,5 +51,5 @@ def _stage(source: Collection, stage: Any, native_types: bool) -> Any:
 def _native_types_of(source: Collection, name: str) -> bool:
     try:
         return source._sibling(name)._native_types
-    except (NotFoundError, SchemaError):
+    except NotFoundError, SchemaError:
         return source._native_types

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any, TypeVar, overload
+from typing import TYPE_CHECKING, Any, overload
 
 if TYPE_CHECKING:
     from velocity.py.api.backend import BackendSnapshot
     from velocity.py.api.collection import Collection
     from velocity.py.api.database import VelocityDB
     from velocity.py.api.typed.collection import TypedCollection
-
-T = TypeVar("T")
 
 
 class Snapshot:
@@ -74,7 +72,7 @@ class Snapshot:
     @overload
     def collection(self, name: str, type: None = None) -> Collection: ...
     @overload
-    def collection(
+    def collection[T](
         self,
         name: str,
         type: type[T],

@@ -11,8 +11,6 @@ The resume token is the later of two places: that of the last delivered event, a
 a read found nothing to deliver. Neither can be beyond an undelivered event.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial

@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import fields, replace
 from functools import partial
 from itertools import chain
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document, revision_parts
 from velocity._core.engine import EditDeclinedError
@@ -44,7 +44,6 @@ from velocity.py.values.ids import new_id
 if TYPE_CHECKING:
     from velocity.py.api.database import VelocityDB
 
-T = TypeVar("T")
 
 WRITES: tuple[OpKind, ...] = ("insert", "put", "update", "replace", "delete")
 _OP_KINDS: dict[str, OpKind] = {kind: kind for kind in WRITES}
@@ -189,7 +188,7 @@ def _has_native_types(db: VelocityDB | None, name: Any) -> bool:
     """An invalid or unknown name is reported later, by the operation that uses it."""
     try:
         return db is not None and isinstance(name, str) and db._handle(name)._native_types
-    except (NotFoundError, SchemaError):
+    except NotFoundError, SchemaError:
         return False
 
 
@@ -308,7 +307,7 @@ def _attempts(db: VelocityDB, call: str, items: Iterable[BatchOperation | Compar
     return Attempts(call, collections)
 
 
-def _committed(
+def _committed[T](
     db: VelocityDB,
     call: str,
     items: Iterable[BatchOperation | Compare],

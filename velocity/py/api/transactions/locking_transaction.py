@@ -10,7 +10,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager
 from itertools import islice
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol
 
 from velocity._core.document import Document
 from velocity._core.reprs import lazy_repr
@@ -19,7 +19,6 @@ from velocity.py.api.transactions.transaction import Transaction
 if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
 
-T = TypeVar("T")
 
 SCANNED_AT_ONCE = 100  # documents
 
@@ -57,11 +56,11 @@ class LockingTransaction(Transaction):
         with self._lock.applied({}):
             return super()._commit()
 
-    def _read_by_id(self, collection: str, read: Callable[[Collection], T]) -> T:
+    def _read_by_id[T](self, collection: str, read: Callable[[Collection], T]) -> T:
         with self._locking(self._handle(collection)):
             return super()._read_by_id(collection, read)
 
-    def _query(self, handle: Collection, read: Callable[[Collection], T]) -> T:
+    def _query[T](self, handle: Collection, read: Callable[[Collection], T]) -> T:
         with self._locking(handle):
             return super()._query(handle, read)
 

@@ -5,8 +5,6 @@ or by its sort. Each branch of an $or has its own. The candidates are then teste
 count that the index decides.
 """
 
-from __future__ import annotations
-
 import heapq
 import math
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping

@@ -1,11 +1,8 @@
 """Decides whether, when and how `run_transaction` retries a transaction."""
 
-from __future__ import annotations
-
 import inspect
 import time
 from datetime import timedelta
-from typing import TypeVar
 
 from velocity._core.errors import ConfigError, ConflictError, VelocityError
 from velocity.py.api.methods import Timeout
@@ -16,10 +13,8 @@ from velocity.py.api.writes.attempts import OPTIMISTIC_MAX, backoff
 from velocity.py.api.writes.filtered_writes import APPLICATION_LEASE
 from velocity.py.config.settings import seconds_setting
 
-T = TypeVar("T")
 
-
-def check_finished(result: T) -> T:
+def check_finished[T](result: T) -> T:
     """Return the result of a synchronous function, unless its body has yet to run."""
     if inspect.iscoroutine(result):
         result.close()

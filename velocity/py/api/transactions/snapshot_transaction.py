@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
 from velocity._core.errors import (
@@ -28,7 +28,6 @@ if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
     from velocity.py.api.database import VelocityDB
 
-T = TypeVar("T")
 
 # The snapshot was revoked, or lost with its connection or its collection.
 _LOST = (HistoryLostError, DatabaseClosedError, NotFoundError, UnavailableError)
@@ -53,10 +52,10 @@ class SnapshotTransaction(Transaction):
         self._ended = "has already been committed"
         return []
 
-    def _read_by_id(self, collection: str, read: Callable[[Collection], T]) -> T:
+    def _read_by_id[T](self, collection: str, read: Callable[[Collection], T]) -> T:
         return self._query(self._handle(collection), read)
 
-    def _query(self, handle: Collection, read: Callable[[Collection], T]) -> T:
+    def _query[T](self, handle: Collection, read: Callable[[Collection], T]) -> T:
         return self._sources.read(handle, lambda source: read(self._db._traced(source)))
 
     def _scan(self, handle: Collection, low: bytes, high: bytes | None, reverse: bool) -> Any:
@@ -78,7 +77,7 @@ class _Sources:
         self._views: dict[str, Collection] = {}
         self.is_one_state = True
 
-    def read(self, handle: Collection, read: Callable[[Collection], T]) -> T:
+    def read[T](self, handle: Collection, read: Callable[[Collection], T]) -> T:
         if self.is_one_state and (view := self._view(handle)) is not None:
             with suppress(*_LOST):
                 return read(view)

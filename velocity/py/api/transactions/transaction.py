@@ -17,7 +17,7 @@ from datetime import datetime, timedelta
 from functools import partial
 from itertools import chain
 from types import SimpleNamespace, TracebackType
-from typing import TYPE_CHECKING, Any, TypeVar, overload
+from typing import TYPE_CHECKING, Any, overload
 
 from velocity._core.document import Document
 from velocity._core.engine import (
@@ -76,7 +76,6 @@ else:
     overlay = Deferred(globals(), "velocity.py.api.transactions.overlay")
     transactional = Deferred(globals(), "velocity.py.api.queue.transactional")
 
-T = TypeVar("T")
 
 RECENT_WRITES = 8  # a query expects that these hide some of its stored matches
 
@@ -231,7 +230,7 @@ class Transaction:
     @overload
     def get(self, collection: str, id: str, default: None = None) -> Document | None: ...
     @overload
-    def get(self, collection: str, id: str, default: T) -> Document | T: ...
+    def get[T](self, collection: str, id: str, default: T) -> Document | T: ...
     def get(self, collection: str, id: str, default: Any = None) -> Any:
         """Return the document with this id, or `default` if it does not exist.
 
@@ -644,7 +643,7 @@ class Transaction:
         new_assignments, old_assignments = len(new.undo_ids), len(old.undo_ids)
         return lambda: count(new, new_assignments) - count(old, old_assignments)
 
-    def enqueue(
+    def enqueue[T](
         self,
         queue: Queue[T],
         body: T,
@@ -726,10 +725,10 @@ class Transaction:
 
     # All reads of stored documents use the next four methods, which SnapshotTransaction overrides.
 
-    def _read_by_id(self, collection: str, read: Callable[[Collection], T]) -> T:
+    def _read_by_id[T](self, collection: str, read: Callable[[Collection], T]) -> T:
         return read(self._db.collection(collection)._tentative())
 
-    def _query(self, handle: Collection, read: Callable[[Collection], T]) -> T:
+    def _query[T](self, handle: Collection, read: Callable[[Collection], T]) -> T:
         return read(self._db._traced(handle))
 
     def _scan(self, handle: Collection, low: bytes, high: bytes | None, reverse: bool) -> Any:

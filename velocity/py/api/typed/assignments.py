@@ -3,8 +3,6 @@
 It gets the update as the application has given it, because the stored form has already lost them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import lru_cache, partial

@@ -18,7 +18,7 @@ from contextlib import suppress
 from decimal import Decimal
 from functools import cache, partial
 from operator import attrgetter
-from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
+from typing import TYPE_CHECKING, Any, Unpack, cast, overload
 
 from velocity._core.document import Document
 from velocity._core.engine import (
@@ -80,8 +80,6 @@ from velocity.py.schema.validated import Declarations
 from velocity.py.values.native import has_native
 
 if TYPE_CHECKING:
-    from typing_extensions import Unpack
-
     from velocity.py.api.transactions.transaction import Transaction
     from velocity.py.records.change_event import ChangeEvent
     from velocity.py.records.enums import Consistency
@@ -89,14 +87,12 @@ if TYPE_CHECKING:
     from velocity.py.records.index_info import IndexInfo
     from velocity.py.schema.definition import Schema
 
-D = TypeVar("D")
-R = TypeVar("R")
-T = TypeVar("T")
 
-Pairs = Iterable[tuple[Id, T] | T] | Mapping[Any, T]
+type Pairs[T] = Iterable[tuple[Id, T] | T] | Mapping[Any, T]
 
 
-class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignore[misc]  # `update`
+# `update`
+class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ignore[misc]
     """A collection that stores and returns instances of an application's type.
 
     Get one with `db.collection(name, type=...)` or `db.create_collection(name, type=...)`. It is a
@@ -138,7 +134,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         return method
 
     @forwarder
-    def _steps(self, write: Callable[[], R]) -> R:
+    def _steps[R](self, write: Callable[[], R]) -> R:
         check_write(self.untyped)
         return write()
 
@@ -394,11 +390,11 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
     @overload
     def pop(self, key: Id) -> T: ...
     @overload
-    def pop(self, key: Id, default: D) -> T | D: ...
+    def pop[D](self, key: Id, default: D) -> T | D: ...
     @overload
     def pop(self, *, id: Id) -> T: ...
     @overload
-    def pop(self, *, id: Id, default: D) -> T | D: ...
+    def pop[D](self, *, id: Id, default: D) -> T | D: ...
     @forwarder
     def pop(self, key: Id = REQUIRED, default: Any = REQUIRED, *, id: Id = REQUIRED) -> Any:
         """Atomically delete a document and return its instance. See `Collection.pop`."""
@@ -562,7 +558,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
     # --- writes by filter ---
 
     @forwarder
-    def _atomic(
+    def _atomic[R](
         self,
         name: str,
         function: Callable[[Collection], R],
@@ -806,7 +802,7 @@ def _local(name: str) -> Method:
     return dataclasses.replace(METHODS[name], push_down=False)
 
 
-def _run_as(name: str, collection: Collection, function: Callable[[Collection], T]) -> T:
+def _run_as[T](name: str, collection: Collection, function: Callable[[Collection], T]) -> T:
     """Run a function in this process as a call of a method, with its checks and tracing."""
     result: T
     collection._check_writable()
@@ -822,7 +818,7 @@ def _run_as(name: str, collection: Collection, function: Callable[[Collection], 
     return result
 
 
-def _validated(convert: Callable[[Document], T], document: Document) -> T:
+def _validated[T](convert: Callable[[Document], T], document: Document) -> T:
     """Build an instance before its claim, so that the call cannot raise after it has written."""
     try:
         return convert(document)
@@ -836,7 +832,7 @@ def _unchecked(_old: Document, fields: Mapping[str, Any]) -> Mapping[str, Any]:
     return fields
 
 
-def _same(result: R) -> R:
+def _same[R](result: R) -> R:
     return result
 
 
@@ -854,7 +850,7 @@ def _distinct(place: Place, are_integer_ids: bool, stored: list[Any]) -> list[An
     return values
 
 
-class _Items(ItemsView[str, T]):
+class _Items[T](ItemsView[str, T]):
     """The ids and instances, as a scan yields them."""
 
     __slots__ = ()

@@ -1,7 +1,5 @@
 """TypedCollection.fill_defaults: stores the defaults that reads give to missing fields."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any

@@ -6,7 +6,7 @@ import dataclasses
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
+from typing import TYPE_CHECKING, Any, overload
 from uuid import UUID
 
 from velocity._core.document import Document
@@ -58,15 +58,12 @@ from velocity.py.schema.validated import Declarations, ReadStored
 if TYPE_CHECKING:
     from velocity.py.api.transactions.transaction import Transaction
 
-D = TypeVar("D")
-R = TypeVar("R")
-T = TypeVar("T")
 
 Id = str | int | UUID  # other types than str require an id field
 Update = Fields | Sequence[Mapping[str, Any]]  # fields, operators or a pipeline
 
 
-class TypedDocuments(PymongoRemedies, Generic[T]):
+class TypedDocuments[T](PymongoRemedies):
     """Each method converts its arguments, makes one untyped call, and converts its result.
 
     Attributes:
@@ -99,11 +96,11 @@ class TypedDocuments(PymongoRemedies, Generic[T]):
         raise NotImplementedError
 
     @forwarder
-    def _call(self, name: str, convert: Callable[[Any], R], /, *args: Any, **options: Any) -> R:
+    def _call[R](self, name: str, convert: Callable[[Any], R], /, *args: Any, **options: Any) -> R:
         """Make the untyped call. A method must return this result as it is (aio/typed.py)."""
         return convert(self._method(name)(*args, **given(options)))
 
-    def _steps(self, write: Callable[[], R]) -> R:
+    def _steps[R](self, write: Callable[[], R]) -> R:
         """Like `_call`, for a write that takes several untyped calls."""
         return write()
 
@@ -211,7 +208,7 @@ class TypedDocuments(PymongoRemedies, Generic[T]):
     @overload
     def get(self, id: Id, default: None = None, *, consistency: Level = None) -> T | None: ...
     @overload
-    def get(self, id: Id, default: D, *, consistency: Level = None) -> T | D: ...
+    def get[D](self, id: Id, default: D, *, consistency: Level = None) -> T | D: ...
     def get(self, id: Id, default: Any = None, *, consistency: Level = None) -> Any:
         """Return the instance with this id, or `default`. See `Collection.get`."""
         if self._direct is not None and consistency is None:
@@ -507,7 +504,7 @@ class TypedDocuments(PymongoRemedies, Generic[T]):
         return self._call("count", int, self._filter(filter), **options)
 
 
-class TypedTransaction(TypedDocuments[T]):
+class TypedTransaction[T](TypedDocuments[T]):
     """A typed collection within a transaction, as returned by `TypedCollection.in_transaction`.
 
     Its calls are those of the `Transaction`, so they do not accept `consistency`.
@@ -541,13 +538,13 @@ class TypedTransaction(TypedDocuments[T]):
         return self._transaction.compare_and_swap(self._name, request, **options)
 
     @forwarder
-    def _call(self, name: str, convert: Callable[[Any], R], /, *args: Any, **options: Any) -> R:
+    def _call[R](self, name: str, convert: Callable[[Any], R], /, *args: Any, **options: Any) -> R:
         result = super()._call(name, convert, *args, **options)
         self._check_not_migrated()
         return result
 
     @forwarder
-    def _steps(self, write: Callable[[], R]) -> R:
+    def _steps[R](self, write: Callable[[], R]) -> R:
         result = write()
         self._check_not_migrated()
         return result

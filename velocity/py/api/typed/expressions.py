@@ -4,8 +4,6 @@ Each expression has the place of its result, which follows a Decimal or a simila
 variables and containers. Only the operators that are listed here accept such a value.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from decimal import Decimal

@@ -1,10 +1,8 @@
 """Proves field by field that an update stores what the validation of its results would store."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import MISSING
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from decimal import Decimal
 from functools import lru_cache, partial
 from typing import Any
@@ -102,7 +100,7 @@ def _is_harmless_change(
     if operator in ("$inc", "$mul"):
         return rule.kind in (int, float, Decimal) and rule.accepts(operand)
     if operator == "$currentDate":
-        return operand is True and rule.accepts(datetime.now(timezone.utc))
+        return operand is True and rule.accepts(datetime.now(UTC))
     if operator == "$addToSet" or (operator == "$push" and rule.kind is list):
         is_many = isinstance(operand, dict) and "$each" in operand
         items = operand["$each"] if is_many else [operand]

@@ -1,7 +1,5 @@
 """Warns of pipelines that compare or add the strings which a joined model stores for its values."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ A string keeps its precision, so 1.0 and 1.00 are two spellings of one number. T
 frozen: it preserves the behaviour of those collections, and native values bypass it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Set
 from contextlib import suppress

@@ -4,13 +4,11 @@ An instance is tracked by a weak reference, and a pydantic model passes that on 
 copies, and instances without weak references, can only be recognized by their values.
 """
 
-from __future__ import annotations
-
 import weakref
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import MISSING
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from velocity._core.document import Document
 from velocity._core.errors import NOTHING_CHANGED, SchemaError
@@ -18,8 +16,6 @@ from velocity._core.usage import warn_application
 from velocity.py.api.checks.sampling import Sampler
 from velocity.py.schema.binding import Binding
 from velocity.py.schema.places import stored_names
-
-T = TypeVar("T")
 
 PARTS_MAX = 4096  # documents of a collection whose last partial read is remembered
 TEXT_MAX = 256  # characters of a string that is remembered
@@ -120,7 +116,7 @@ def _source_of(collection: str, identity: object, binding: Binding[Any], fields:
     return Source(collection, identity, True, bool(declared) and declared <= set(fields))
 
 
-def part_reader(
+def part_reader[T](
     collection: str, sampler: Sampler, binding: Binding[T], fields: Any, removes: bool
 ) -> Callable[[Document], T]:
     """Return a function that builds and tracks partial instances."""

@@ -1,7 +1,5 @@
 """Lets a typed method accept an argument under the name that the untyped method has for it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity.py.api.collection import REQUIRED

@@ -1,7 +1,5 @@
 """Selects the fields that an update writes when it gets an instance instead of a dict."""
 
-from __future__ import annotations
-
 from dataclasses import MISSING
 from typing import Any
 

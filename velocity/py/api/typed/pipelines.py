@@ -3,8 +3,6 @@
 A stage that is not listed here is rejected for documents with a Decimal or a similar value.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any

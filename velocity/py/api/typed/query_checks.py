@@ -3,8 +3,6 @@
 They take filters, sorts, pipelines and updates in their stored form.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress

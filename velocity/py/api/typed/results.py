@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
+from typing import TYPE_CHECKING, Any, overload
 
 from velocity._core.document import Document
 from velocity._core.engine import CASResult, QueryResult
@@ -17,11 +17,9 @@ if TYPE_CHECKING:
     from velocity.py.api.reads.watch import Watch
     from velocity.py.records.change_event import ChangeEvent, ChangeKind
 
-T = TypeVar("T")
-
 
 @dataclass(frozen=True)
-class TypedResult(Generic[T]):
+class TypedResult[T]:
     """The result of `TypedCollection.find`. It supports iteration, `len`, indexing and slicing.
 
     Attributes:
@@ -83,7 +81,7 @@ class TypedResult(Generic[T]):
         return self.documents[index]
 
 
-class TypedCASResult(Generic[T]):
+class TypedCASResult[T]:
     """The result of `TypedCollection.compare_and_swap`. It is truthy if the swap succeeded.
 
     Attributes:
@@ -112,7 +110,7 @@ class TypedCASResult(Generic[T]):
 
 
 @dataclass(frozen=True)
-class TypedSearchHit(Generic[T]):
+class TypedSearchHit[T]:
     """One result of `TypedCollection.search`.
 
     Attributes:
@@ -129,7 +127,7 @@ class TypedSearchHit(Generic[T]):
 
 
 @dataclass(frozen=True)
-class TypedChangeEvent(Generic[T]):
+class TypedChangeEvent[T]:
     """One change to one document, as yielded by `TypedCollection.watch`.
 
     Attributes:
@@ -164,7 +162,7 @@ class TypedChangeEvent(Generic[T]):
         return None if document is None else self._convert(document)
 
 
-class TypedWatch(Iterator[TypedChangeEvent[T]]):
+class TypedWatch[T](Iterator[TypedChangeEvent[T]]):
     """A `Watch` that yields `TypedChangeEvent` objects, as returned by `TypedCollection.watch`."""
 
     __repr__ = lazy_repr("TypedWatch", AWAIT_CHANGES)
@@ -201,7 +199,7 @@ class TypedWatch(Iterator[TypedChangeEvent[T]]):
         self._watch.close()
 
 
-class TypedScan(Iterator[T]):
+class TypedScan[T](Iterator[T]):
     """A scan that yields instances."""
 
     __repr__ = lazy_repr("Scan")

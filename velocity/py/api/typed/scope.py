@@ -1,13 +1,11 @@
 """Scope: resolves the paths of a query to the places of a model."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import date, datetime
 from decimal import Decimal
 from functools import wraps
-from typing import Any, ParamSpec
+from typing import Any
 
 from velocity._core.errors import QueryError
 from velocity.py.api.typed.non_native import USE_NATIVE_TYPES, remedy
@@ -17,8 +15,6 @@ from velocity.py.schema.binding import Binding
 from velocity.py.schema.coercion import coerced
 from velocity.py.schema.places import Place
 from velocity.py.schema.stored import PRIMITIVES, Form, form_of
-
-P = ParamSpec("P")
 
 PATHS_MAX = 256  # resolved paths that a scope caches
 _AWARE = {"datetime", "AwareDatetime", "PastDatetime", "FutureDatetime"}
@@ -114,7 +110,7 @@ class Scope:
         return self.form.plain(value)
 
 
-def limits_depth(convert: Callable[P, Any]) -> Callable[P, Any]:
+def limits_depth[**P](convert: Callable[P, Any]) -> Callable[P, Any]:
     """Make a recursive conversion reject an argument that is too deep, or contains itself."""
 
     @wraps(convert)

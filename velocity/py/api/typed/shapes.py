@@ -1,7 +1,5 @@
 """The places of values that a pipeline builds from those of a model."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property
 from typing import Any

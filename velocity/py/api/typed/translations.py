@@ -4,8 +4,6 @@ The shape of a filter or an update is its names and the classes of its operands.
 shape has the resolved paths, and converts only the operands that their fields could change.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from decimal import Decimal
 from functools import lru_cache, partial

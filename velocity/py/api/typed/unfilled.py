@@ -1,21 +1,16 @@
 """Reads instances from the documents that an unfinished `evolve` has not reached."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import TypeVar
 
 from velocity._core.document import Document
 from velocity._core.errors import SchemaError, VelocityError
 from velocity.py.api.collection import Collection
 from velocity.py.schema.binding import Binding
 
-T = TypeVar("T")
 
-
-def instance_reader(collection: Collection, binding: Binding[T]) -> Callable[[Document], T]:
+def instance_reader[T](collection: Collection, binding: Binding[T]) -> Callable[[Document], T]:
     """Return the conversion of whole documents. Only a storage backend has abandoned fills."""
     convert = partial(binding.instance, collection.name)
     if (fill := getattr(collection._backend, "_filled", None)) is None:

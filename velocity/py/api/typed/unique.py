@@ -1,7 +1,5 @@
 """Finds the unique indexes that would distinguish values which a filter treats as equal."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from decimal import Decimal
 from typing import Any

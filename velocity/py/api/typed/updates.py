@@ -1,7 +1,5 @@
 """Converts the updates of a typed collection to those of its stored documents."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from decimal import Decimal

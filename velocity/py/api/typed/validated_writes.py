@@ -5,8 +5,6 @@ the validation. It also does for an update that is too large for its conditions,
 validation leaves its values unchanged.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 

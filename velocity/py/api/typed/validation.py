@@ -4,8 +4,6 @@ Most updates are proven to do so field by field (harmless.py), and run as untype
 other, the general paths of filtered_writes.py get a `ValidatedUpdate`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import MISSING

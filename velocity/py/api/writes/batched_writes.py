@@ -125,9 +125,7 @@ def _popped(ids: list[str]) -> Iterator[str]:
         yield ids.pop()
 
 
-def _candidates(
-    collection: Collection, filter: Filter, limit: int | None
-) -> Generator[str, None, None]:
+def _candidates(collection: Collection, filter: Filter, limit: int | None) -> Generator[str]:
     """Yield each candidate once. A search has ended before its first id is yielded."""
     from velocity.py.api.writes.id_spool import IdSpool
 

@@ -1,7 +1,5 @@
 """Dry runs: operations that are validated but not applied."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import closing
 from typing import Any, Protocol

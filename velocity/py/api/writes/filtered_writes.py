@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import nullcontext, suppress
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from velocity._core.arguments import as_object
 from velocity._core.document import Document
@@ -45,7 +45,6 @@ REVALIDATED_MAX = 10_000  # documents that the later attempts of a write may val
 # After these, edits are repeated on the general path, which determines the error to report.
 EDIT_FAILURES = EditDeclinedError, SchemaError, UniqueError
 
-T = TypeVar("T")
 
 Filter = Mapping[str, Any]
 Write = tuple[OpKind, Any]  # the kind of an operation, and its fields
@@ -336,7 +335,7 @@ def write_matches(collection: Collection, write: FilteredWrite) -> int:
                 return count
 
 
-def _inserts(
+def _inserts[T](
     write: Callable[[Filter, Op, bool], T], filter: Filter, insert: Op, strict: bool
 ) -> T | None:
     """Insert the document of an upsert with `write`. Return None to search again."""
@@ -344,7 +343,7 @@ def _inserts(
         return write(filter, insert, strict)
     except ConflictError:
         return None
-    except (DuplicateKeyError, UniqueError):
+    except DuplicateKeyError, UniqueError:
         if insert[1]._unpinned().find_one(filter) is None:
             raise
         return None  # a match was inserted in the meantime

@@ -1,7 +1,5 @@
 """IdSpool: sorts any number of ids and removes duplicates, in bounded memory."""
 
-from __future__ import annotations
-
 import heapq
 import marshal
 import zlib

@@ -3,8 +3,6 @@
 A step reports only its own outcome, which may differ from that of the call.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

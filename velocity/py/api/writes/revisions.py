@@ -4,8 +4,6 @@ Earlier releases do not know it, so it must reach neither their servers, nor the
 subclass that overrides a method, unless the application has used it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """An operator's requests to a node: membership changes, resyncs and comparisons of replicas."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 import threading

@@ -4,8 +4,6 @@ A `size` is the bytes that a write adds to memory. On disk it needs them in the 
 replica, and also the `extra` bytes that its entry does not show (sizes.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from contextvars import ContextVar

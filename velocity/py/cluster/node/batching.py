@@ -4,8 +4,6 @@ The writes of all connections share log entries, without being encoded again. Th
 barriers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any
@@ -76,7 +74,7 @@ class RequestBatcher:
                 return False
             if self._needs_extra_acks(name):
                 return False
-        except (VelocityError, ValueError, TypeError, LookupError):
+        except VelocityError, ValueError, TypeError, LookupError:
             return False  # the ordinary path raises the proper error
         write = ClientRequest(payload, request.server, request, self._deadline())
         write.caller = served.caller

@@ -1,7 +1,5 @@
 """How threads and tasks submit writes and read barriers to a node, and wait for the replies."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -4,8 +4,6 @@ All clocks are kept as offsets from the local steady clock, so a step of one wal
 the local one, changes only its own offset.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Sequence

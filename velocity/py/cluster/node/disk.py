@@ -1,7 +1,5 @@
 """Keeps a node's volume from filling up, so that it can apply every committed entry."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

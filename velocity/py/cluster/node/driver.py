@@ -5,8 +5,6 @@ threads. The driver thread does the rest, and keeps time. The applying thread ru
 machine's slow work without the drive lock, so heartbeats, votes and acknowledgements continue.
 """
 
-from __future__ import annotations
-
 import threading
 from abc import ABC, abstractmethod
 from collections import deque

@@ -5,8 +5,6 @@ old disk image both break that, and only the peers can tell. They compare the di
 the configuration, and its recent starts with the last one that they have seen.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from typing import Any

@@ -4,8 +4,6 @@ A node that finds out later that it has to join, or whose peers have moved, cont
 background.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial

@@ -5,8 +5,6 @@ no leader for much longer than an election. A write in flight can move only if i
 after an unknown outcome. Any other waits, because it succeeds if a leader returns in time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from velocity._core.engine import queue_call_jobs

@@ -5,8 +5,6 @@ stops like a failed one, and is dead to its peers. It frees what it can, and res
 instance that starts from the stored log and state, as after a crash.
 """
 
-from __future__ import annotations
-
 import math
 import threading
 import time

@@ -4,8 +4,6 @@ The server accepts them. Each then has a thread that reads it and drives Raft, b
 messages through the server's queue would add a thread switch to every step of a write.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 
@@ -38,7 +36,7 @@ class IncomingLinks:
         def run() -> None:
             try:
                 self._receive(link, hello, names)
-            except (EOFError, ConnectionError):
+            except EOFError, ConnectionError:
                 pass  # the peer has disconnected
             except (OSError, ValueError, VelocityError) as error:
                 warn(without_internals(str(error)))

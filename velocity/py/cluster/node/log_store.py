@@ -5,8 +5,6 @@ requires. The operations between two syncs form one batch. The engine runs with 
 lays out its files for it: a sync writes a few pages, not the surrounding 64 KiB.
 """
 
-from __future__ import annotations
-
 import os
 import secrets
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ Its base classes have the methods for other threads: status.py, calls.py, peerin
 administration.py.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import os

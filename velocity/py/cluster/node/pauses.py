@@ -4,8 +4,6 @@ writes/contention.py requests the pauses. Each ends on its own if its holder's n
 passes a long pause: that may cost the holder its attempt, but a lost lease would run a job twice.
 """
 
-from __future__ import annotations
-
 import math
 from typing import Any, NamedTuple
 
@@ -107,7 +105,7 @@ def _write_of(payload: bytes) -> _Write:
     try:
         call = decoded(payload)
         return _Write(_written_by(call), _shortest_lease(call) * LEASE_SHARE / SECOND)
-    except (ValueError, TypeError, LookupError):  # every node rejects the call
+    except ValueError, TypeError, LookupError:  # every node rejects the call
         return _Write(set())
 
 

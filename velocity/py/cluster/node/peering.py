@@ -1,7 +1,5 @@
 """How a node admits its peers, receives their messages and follows changes of the membership."""
 
-from __future__ import annotations
-
 import contextlib
 import threading
 import time

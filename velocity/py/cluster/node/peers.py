@@ -1,7 +1,5 @@
 """A node's view of its peers: addresses, liveness, clock offsets and handshake checks."""
 
-from __future__ import annotations
-
 import time
 from collections import deque
 from collections.abc import Callable

@@ -5,8 +5,6 @@ it is never sent again, and an entry has the earliest deadline of its calls. If 
 other calls are sent again.
 """
 
-from __future__ import annotations
-
 import math
 import secrets
 import threading

@@ -4,8 +4,6 @@ Reads that wait at the same time share one read barrier, which is requested afte
 has arrived. Only without a live leader does each document of a quorum collection need its own.
 """
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from collections import defaultdict, deque

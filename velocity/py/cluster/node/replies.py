@@ -1,7 +1,5 @@
 """Delivery of replies to the threads, tasks and clients that have called a node."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterable
 

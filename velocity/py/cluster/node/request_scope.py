@@ -5,18 +5,14 @@ only moves forward, and a write returns once the replica has it. The request's l
 therefore linearizable without a barrier, and do not fail if the majority is lost after its write.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from copy import copy
-from typing import Any, TypeVar
+from typing import Any
 
 from velocity._core.errors import UnavailableError
 from velocity._core.waiting import steady_clock
 from velocity.py.wire.errors import OUTCOME_TEXT
-
-T = TypeVar("T")
 
 
 class RequestScope:
@@ -29,7 +25,7 @@ class RequestScope:
         self.synced: object = None  # the node that has completed a barrier
         self.has_written = False
 
-    def run(self, function: Callable[..., T], *arguments: Any) -> T:
+    def run[T](self, function: Callable[..., T], *arguments: Any) -> T:
         """Call a function in this scope. It must not wait for the writes of others.
 
         The outcome of an UnavailableError describes the whole function, not only its last call.

@@ -1,7 +1,5 @@
 """How much of its Raft log a node retains."""
 
-from __future__ import annotations
-
 from velocity._core.waiting import steady_clock
 from velocity.py.cluster.raft.consensus import Consensus
 from velocity.py.platform.cgroup import budget

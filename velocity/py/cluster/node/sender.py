@@ -1,7 +1,5 @@
 """The thread that proposes this node's writes to eventual collections to the Raft log."""
 
-from __future__ import annotations
-
 import threading
 import time
 from contextlib import ExitStack
@@ -47,7 +45,7 @@ class Sender:
             while not self._stopping.wait(PERIOD):
                 try:
                     self._poll()
-                except (NotFoundError, HistoryLostError):  # concurrently dropped or compacted
+                except NotFoundError, HistoryLostError:  # concurrently dropped or compacted
                     self._outbox = Outbox(self._node.state.merger)
         except DatabaseClosedError:
             pass  # the node has stopped and reports the reason itself
@@ -78,7 +76,7 @@ class Sender:
         with ExitStack() as stack:
             try:
                 stack.enter_context(admitted_merge(self._node, call))
-            except (StorageError, UnavailableError):
+            except StorageError, UnavailableError:
                 self._outbox = Outbox(self._node.state.merger)  # deletes may supersede the writes
                 self._stopping.wait(FULL_DELAY)
                 return

@@ -1,7 +1,5 @@
 """Converts between a Config and the settings of a cluster (raft/settings.py)."""
 
-from __future__ import annotations
-
 from velocity._core.errors import ConfigError
 from velocity.py.cluster.raft.settings import DEFAULTS, Settings
 from velocity.py.config.settings import Config

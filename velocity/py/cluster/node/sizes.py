@@ -4,8 +4,6 @@ A batch is atomic, so all of its records must fit before compaction can reclaim 
 replace. An update stores its entire document again, and a delete stores a tombstone.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence, Sized
 from contextlib import suppress

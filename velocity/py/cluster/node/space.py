@@ -9,8 +9,6 @@ A member that stops responding still limits the data to what its volume can hold
 restart. Nodes of release 0.3.0 or earlier neither check nor report their space.
 """
 
-from __future__ import annotations
-
 import errno
 import random
 import threading

@@ -1,7 +1,5 @@
 """What a node knows about itself and its cluster, and why it cannot serve."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

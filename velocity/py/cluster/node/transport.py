@@ -3,8 +3,6 @@
 A message that cannot be sent is dropped. Raft tolerates that and retransmits.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections import deque

@@ -1,7 +1,5 @@
 """The volume of a node: measures its free space, and has the engines give back their garbage."""
 
-from __future__ import annotations
-
 import os
 import threading
 from collections.abc import Callable, Sequence

@@ -3,8 +3,6 @@
 Code asks whether a version has a capability, and never compares the numbers itself.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 RELEASES = {1: "0.1.0", 2: "0.2.0", 3: "0.3.0", 4: "0.4.0"}  # the first with each version

@@ -5,8 +5,6 @@ that the link is *busy* with data. Only the latter says something about bandwidt
 beyond the product of bandwidth and round trip waits in the network's buffers.
 """
 
-from __future__ import annotations
-
 import math
 from collections import deque
 from typing import NamedTuple

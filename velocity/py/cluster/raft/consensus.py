@@ -8,8 +8,6 @@ This class is not thread-safe, except that another thread runs the state machine
 an exception from any method the node must stop. Nodes are identified by name.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Callable, Iterable, Sequence

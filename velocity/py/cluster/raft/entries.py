@@ -10,8 +10,6 @@ The leader stores the deadline as its own time plus what remains on its steady c
 steps of the wall clocks have no effect.
 """
 
-from __future__ import annotations
-
 import math
 import struct
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ An operation is durable once `sync` has returned. The store is a separate engine
 (node/log_store.py), or a model of one in the simulation.
 """
 
-from __future__ import annotations
-
 from itertools import accumulate, takewhile
 from typing import Any, NamedTuple, Protocol
 

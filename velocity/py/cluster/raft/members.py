@@ -1,7 +1,5 @@
 """The cluster configuration, and its encoding as a log entry."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 

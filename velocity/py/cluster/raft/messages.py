@@ -1,7 +1,5 @@
 """The messages between nodes. Their types and field names are part of the wire protocol."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import lru_cache
 from typing import Any, TypedDict, get_origin, get_type_hints

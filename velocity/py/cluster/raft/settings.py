@@ -5,8 +5,6 @@ from protocol version 3 on. A node cannot tell a default from a forgotten settin
 never change the recorded values.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """The interface between Raft and the replicated state."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, NamedTuple, Protocol
 

@@ -4,8 +4,6 @@ It loads a private copy of pysyncobj's main module, with the clock and the journ
 program that uses pysyncobj itself is not affected.
 """
 
-from __future__ import annotations
-
 import functools
 import hashlib
 import importlib.util

@@ -1,7 +1,5 @@
 """Raft's timeouts."""
 
-from __future__ import annotations
-
 import math
 
 HEARTBEAT_MAX = 0.1  # seconds; often enough for a follower with the shortest election timeout

@@ -9,8 +9,6 @@ Any change that an older node would decode or evaluate differently requires a ne
 fields.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 

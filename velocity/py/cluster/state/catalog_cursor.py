@@ -1,7 +1,5 @@
 """Finds the collections that catalog changes have involved, without reading the others."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 

@@ -4,8 +4,6 @@ The core maintains the part of the documents with every batch. It is computed fr
 whenever the replica is opened, so it also covers changes that were made while the node was stopped.
 """
 
-from __future__ import annotations
-
 import hashlib
 from bisect import bisect_left
 from typing import Any

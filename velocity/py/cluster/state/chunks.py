@@ -3,8 +3,6 @@
 Every node stores the chunks until the last one has been applied.
 """
 
-from __future__ import annotations
-
 import secrets
 from typing import Any
 

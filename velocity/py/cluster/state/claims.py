@@ -4,8 +4,6 @@ The best sort key among the matches is the same on all nodes, but the order of e
 on each node's indexes. So the entry names candidates, which decide a tie.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from itertools import takewhile
 from typing import Any

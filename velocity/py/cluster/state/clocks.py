@@ -4,8 +4,6 @@ A rewrite (rewrites.py) keeps the stamp of the write that it completes, and exte
 It thus sorts directly after that write, also on nodes of releases that make no rewrites.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from velocity._core.document import Document

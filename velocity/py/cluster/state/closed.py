@@ -5,8 +5,6 @@ other write is evaluated once, by the node that received it (cluster/writes). Ch
 or what one of their items does, requires a new protocol version.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from typing import Any

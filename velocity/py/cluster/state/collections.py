@@ -1,7 +1,5 @@
 """The handle of a collection in a node's replica."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, nullcontext

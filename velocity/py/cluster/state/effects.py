@@ -4,8 +4,6 @@ From protocol version 3 on, similar operations form a *run*, which has a list fo
 differs. The applying thread then executes Python code for each run, not for each document.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from itertools import chain, groupby, islice, repeat
 from typing import Any

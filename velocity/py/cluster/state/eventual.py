@@ -7,8 +7,6 @@ collection, with the clock and the node. That record is valid until a newer loca
 stamps of the two show.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

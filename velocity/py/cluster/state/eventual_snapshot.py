@@ -7,8 +7,6 @@ interrupted installation is harmless.
 Each range is read from its own engine snapshot, and is at least as new as the applied index.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import dropwhile, islice, takewhile
 from typing import Any, NamedTuple

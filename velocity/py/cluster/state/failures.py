@@ -1,7 +1,5 @@
 """Tells the errors that every node has when it applies a call from those of one node alone."""
 
-from __future__ import annotations
-
 import sys
 
 from velocity._core.errors import CorruptionError, DatabaseClosedError, HistoryLostError

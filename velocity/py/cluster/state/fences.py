@@ -5,8 +5,6 @@ are more by the time that it is applied, it is skipped. The node then sends it a
 calls that have failed and those of the fenced connections.
 """
 
-from __future__ import annotations
-
 from velocity.py.api.backend import Op
 from velocity.py.embedded.collection import EmbeddedCollection
 

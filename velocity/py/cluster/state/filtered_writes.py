@@ -3,8 +3,6 @@
 The core does the work for each document.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from itertools import chain, groupby, repeat

@@ -12,8 +12,6 @@ revisions that are derived from their positions, and that match no stored docume
 In this module a *frame* is the engine's sequence number of a batch.
 """
 
-from __future__ import annotations
-
 import sys
 import threading
 from collections.abc import Callable, Iterable, Iterator

@@ -6,8 +6,6 @@ no older write can arrive, and the record is garbage collected. The horizon is t
 that the watermarks of all members have ever reached.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress

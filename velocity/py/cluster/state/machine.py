@@ -6,8 +6,6 @@ collections are written locally, and the log delivers the writes of other nodes
 entries are applied only to it until it has caught up.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Sequence

@@ -6,8 +6,6 @@ its progress, or finds that the collection has changed, compares the copy with i
 documents that are current. So SWAP has the same result on every node, whatever the steps have done.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from itertools import islice

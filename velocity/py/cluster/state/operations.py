@@ -4,8 +4,6 @@ They are the calls of the closed list (closed.py), and the operations that exist
 Entries of protocol version 1 may have any call.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial

@@ -6,8 +6,6 @@ node's last replicated watermark. Only the *active* collections are read: those 
 since they were last found to have nothing to send.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress

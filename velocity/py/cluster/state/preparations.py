@@ -4,8 +4,6 @@ A preparation is not replicated state, and rejects no write. The call has the sa
 that has lost its preparation in a restart: that node does the work when it applies the call.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from velocity._core.engine import CollectionBase, SchemaChange

@@ -4,8 +4,6 @@ The core executes them (queue/replicated.h). A call may write several batches, e
 own and with the call's progress in its marker.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

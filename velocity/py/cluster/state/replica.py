@@ -9,12 +9,10 @@ their markers are `running`, so a crash repeats them. Only entries remove expire
 state at an index does not depend on a node's clock.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
-from typing import Any, NamedTuple, TypeVar, cast
+from typing import Any, NamedTuple, cast
 
 from velocity._core.engine import (
     BatchApplier,
@@ -80,8 +78,6 @@ from velocity.py.rpc.deadline import bounded
 from velocity.py.runtime.uninterrupted import uninterrupted
 from velocity.py.values.clock import fixed_time
 from velocity.py.wire.values import decoded
-
-T = TypeVar("T")
 
 BY_ID = method_names(fast_path=True, by_id="one", access=Access.WRITE)
 CATALOG_CHANGES = {method.wire for method in METHODS.values() if method.changes_catalog}
@@ -438,7 +434,7 @@ class Replica:
         """Return the name and the metadata of a call's collection, for `_revert_metadata`."""
         try:
             collection = direct(self.db.collection(call["collection"][0]))
-        except (ValueError, TypeError, LookupError):  # the call has none, or will fail
+        except ValueError, TypeError, LookupError:  # the call has none, or will fail
             return None
         return [collection.name, self.engine.metadata(collection)]
 
@@ -449,7 +445,7 @@ class Replica:
         """Whether a snapshot is replacing the engine, so that `reading` would wait."""
         return self.engine.closed and self._swapping.locked()
 
-    def reading(self, function: Callable[[VelocityDB], T]) -> T:
+    def reading[T](self, function: Callable[[VelocityDB], T]) -> T:
         """Return `function(db)`. If a snapshot replaces the replica, wait and call it again.
 
         Raises UnavailableError if that takes longer than the timeout, or the replica is discarded.
@@ -462,7 +458,7 @@ class Replica:
                     "this node is being rebuilt from a snapshot. Use another node", "not-applied"
                 )
 
-    def inspecting(self, function: Callable[[VelocityDB], T]) -> T:
+    def inspecting[T](self, function: Callable[[VelocityDB], T]) -> T:
         """Like `reading`, for a function that needs only the catalog or the engine."""
         attempts = None  # most calls need none
         while attempts is None or attempts.begin():
@@ -479,7 +475,7 @@ class Replica:
                     raise
             attempts = attempts or Attempts("the read", cause="installations of snapshots")
 
-    def between_entries(self, function: Callable[[], T]) -> T:
+    def between_entries[T](self, function: Callable[[], T]) -> T:
         """Return `function()`, which must be brief, while no entry is partly applied.
 
         Raises UnavailableError if the current entry takes longer than the timeout.

@@ -1,7 +1,5 @@
 """The engine of a replica: its settings, its backend, and its directory."""
 
-from __future__ import annotations
-
 import os
 import secrets
 import shutil

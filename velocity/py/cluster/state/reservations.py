@@ -3,8 +3,6 @@
 From protocol version 3 on, the replica has an internal document for each node and name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection as Names
 from itertools import count
 

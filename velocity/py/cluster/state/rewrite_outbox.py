@@ -6,8 +6,6 @@ still below that of every unsent write. If the horizon advances before the rewri
 sent again. That ends, because this node's watermark, which bounds the horizon, is withheld.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity._core.document import Document

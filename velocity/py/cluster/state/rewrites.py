@@ -7,8 +7,6 @@ An update that a node makes between the schema and the rewrite wins without the 
 `evolve` catches up and repeats its pass a bounded number of times.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import islice

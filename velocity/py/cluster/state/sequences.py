@@ -8,8 +8,6 @@ fall into a gap or beyond the end.
 Before protocol version 3, a number is computed from the index alone. Those form the first span.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple

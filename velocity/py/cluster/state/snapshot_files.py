@@ -3,8 +3,6 @@
 That size is known only at the end, and so are the collections, so both nodes need files.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import struct

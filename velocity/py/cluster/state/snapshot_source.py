@@ -1,7 +1,5 @@
 """An outgoing Raft snapshot: a thread produces its bytes as fast as the follower takes them."""
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from collections.abc import Callable

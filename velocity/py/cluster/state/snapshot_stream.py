@@ -4,8 +4,6 @@ A stream has the sender's disk usage, the blocks of a backup of its replica, and
 eventual collections. docs/internals/wire-protocol.md specifies the bytes.
 """
 
-from __future__ import annotations
-
 import shutil
 import struct
 from collections.abc import Iterator, Sequence

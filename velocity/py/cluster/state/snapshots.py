@@ -1,7 +1,5 @@
 """The Raft snapshots that a node is sending and receiving, and the files that they leave."""
 
-from __future__ import annotations
-
 import os
 import secrets
 import shutil

@@ -5,8 +5,6 @@ and other entries are applied in between. A step that changes documents lists th
 only prepares a later entry (preparations.py).
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Mapping, Sequence
 from enum import IntEnum

@@ -1,7 +1,5 @@
 """Proposes claims that every node can evaluate (state/claims.py), with candidates for ties."""
 
-from __future__ import annotations
-
 import random
 import threading
 import time

@@ -1,7 +1,5 @@
 """Transactions that complete jobs, or enqueue them with a key."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import nullcontext, suppress
 from typing import Any

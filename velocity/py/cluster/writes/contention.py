@@ -5,8 +5,6 @@ collections take turns. If other writes still conflict, the call pauses those co
 nodes for one attempt. Neither is needed for correctness, which the conditions of the writes ensure.
 """
 
-from __future__ import annotations
-
 import secrets
 import threading
 from weakref import WeakValueDictionary

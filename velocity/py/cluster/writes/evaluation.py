@@ -4,12 +4,10 @@ The call runs the standard implementation on a backend that reads the local repl
 each batch to the Raft log. If a condition of the batch fails, that implementation tries again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import ConflictError, NotFoundError, SchemaError, UnavailableError
@@ -52,8 +50,6 @@ from velocity.py.rpc.session import Session, handle_of
 from velocity.py.wire.frames import MESSAGE_MAX
 from velocity.py.wire.native_types import is_native_number
 from velocity.py.wire.values import call_encoder, encoded
-
-T = TypeVar("T")
 
 APPLY_TIME = 50e-6  # seconds beyond `timeout` that a call waits for each document that it writes
 SPARE_PART, SPARE_MIN = 16, 8  # a write by filter may find so many more matches than it has counted
@@ -128,7 +124,7 @@ class EffectsBackend(RpcBackend):
         self._searches: list[Search] = []
         self._counts: list[Count] = []
 
-    def _read(self, collection: Collection | None, function: Callable[[VelocityDB], T]) -> T:
+    def _read[T](self, collection: Collection | None, function: Callable[[VelocityDB], T]) -> T:
         read = partial(self.proposer.node.replica.reading, function)
         return read() if collection is None else self._long_searches.read(collection, read)
 

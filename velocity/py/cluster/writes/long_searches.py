@@ -5,11 +5,9 @@ requires that the whole collection is unchanged, which its checksum shows at onc
 writes, it then succeeds during a pause of that collection (contention.py).
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from velocity._core.engine import Engine, collection_checksum
 from velocity._core.errors import ConflictError
@@ -20,8 +18,6 @@ from velocity.py.cluster.writes.proposer import Proposer, named
 from velocity.py.embedded.collection import EmbeddedCollection, direct
 from velocity.py.language.arguments import Sort
 from velocity.py.rpc.session import handle_of
-
-T = TypeVar("T")
 
 DOCUMENTS_MAX = 20_000  # that a short search examines
 SECONDS_MAX = 0.02  # of CPU time for a short search, whatever its plan
@@ -42,7 +38,7 @@ class Reading(NamedTuple):
     seconds: float  # of CPU time
 
 
-def _in_replica(
+def _in_replica[T](
     proposer: Proposer, collection: Named, function: Callable[[EmbeddedCollection], T]
 ) -> T:
     return proposer.node.replica.reading(lambda db: function(direct(handle_of(db, *collection))))
@@ -99,7 +95,7 @@ class LongSearches:
         self._readings = {}
         self._attempts += 1
 
-    def read(self, collection: Collection, function: Callable[[], T]) -> T:
+    def read[T](self, collection: Collection, function: Callable[[], T]) -> T:
         """Return `function()`, which reads a collection of the replica."""
         reading = self._readings.get(collection._number) or _in_replica(
             self._proposer, named(collection), lambda it: Reading(it._engine, it.change_count, 0)

@@ -1,7 +1,5 @@
 """Proposes the steps of `migrate_types` (state/migrations.py), while the collection is paused."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Encodes calls, proposes them to the Raft log, and waits for their results."""
 
-from __future__ import annotations
-
 import secrets
 import time
 from collections.abc import Callable, Iterable, Sequence

@@ -1,7 +1,5 @@
 """Proposes the steps of index builds, schema changes and expiry (state/steps.py)."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable, Iterator
 from typing import Any

@@ -6,8 +6,6 @@ entry is applied. If one fails, the commit validates the queries again, finally 
 their collections.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -5,8 +5,6 @@ A write of documents that fails them is evaluated on this node instead (evaluati
 standard implementation converts its values or raises the usual error.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
 from typing import Any

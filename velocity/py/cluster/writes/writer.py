@@ -1,7 +1,5 @@
 """Decides how a write reaches the Raft log: as the call itself, or as its effects."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import closing, suppress
 from typing import Any

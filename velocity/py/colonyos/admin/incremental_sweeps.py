@@ -4,8 +4,6 @@ A sweep continues where the previous one ended, and checks only the owners of wh
 An occasional full sweep finds the records that were added with times in the past.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from datetime import datetime
 from time import monotonic

@@ -1,7 +1,5 @@
 """Stores objects as given, with the states and times that the add_* methods would reset."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from itertools import groupby, islice

@@ -1,7 +1,5 @@
 """Finishes the operations that a crash or an error has interrupted."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from velocity.py.colonyos.storage.operations import Operation, try_to_resume, unfinished

@@ -1,7 +1,5 @@
 """Retention: removes the work that ended long ago, and old logs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from datetime import datetime

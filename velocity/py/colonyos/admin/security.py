@@ -1,7 +1,5 @@
 """The server id, and operations on all of the adapter's data."""
 
-from __future__ import annotations
-
 from velocity._core.errors import DuplicateKeyError, NotFoundError
 from velocity.py.colonyos.identity.colony_removal import COLLECTIONS
 from velocity.py.colonyos.storage.collections import LAYOUTS

@@ -3,8 +3,6 @@
 One transaction submits the workflow and sets the next run, so concurrent callers start it once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from datetime import datetime
 from functools import partial

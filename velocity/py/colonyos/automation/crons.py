@@ -1,7 +1,5 @@
 """The storage of crons, which are scheduled workflows. cron_runs.py starts them."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any
 

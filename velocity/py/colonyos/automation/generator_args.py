@@ -1,7 +1,5 @@
 """Arguments that wait for a generator: one queue for each generator id, oldest first."""
 
-from __future__ import annotations
-
 from velocity._core.document import Document
 from velocity.py.colonyos.storage.documents import all_where, count_where, remove_where
 from velocity.py.colonyos.storage.records import StoredForm

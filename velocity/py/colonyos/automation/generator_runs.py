@@ -4,8 +4,6 @@ One transaction submits a workflow, removes its arguments and records the run, s
 submit it once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import datetime
 from functools import partial

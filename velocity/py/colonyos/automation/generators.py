@@ -3,8 +3,6 @@
 generator_args.py stores the arguments, and generator_runs.py submits the workflows.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity._core.document import Document

@@ -4,8 +4,6 @@ The namespace is the colony name in the metadata. Removing a colony keeps its bl
 is stored in a separate field, so that a status update cannot overwrite the rest.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

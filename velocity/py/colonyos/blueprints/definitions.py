@@ -3,8 +3,6 @@
 The namespace is the colony name in the metadata. Removing a colony keeps its definitions.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity._core.document import Document

@@ -1,7 +1,5 @@
 """The history of blueprints: earlier versions, which outlive updates and removal."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity._core.document import Document

@@ -1,7 +1,5 @@
 """The processes and crons through which executors reconcile blueprints."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity._core.errors import SchemaError

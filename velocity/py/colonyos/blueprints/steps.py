@@ -4,12 +4,9 @@ A step depends on the absence of documents, which a commit does not check. So ea
 increments a counter of its colony, and concurrent steps in one colony conflict and run in turn.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from hashlib import sha256
-from typing import TypeVar
 
 from velocity._core.errors import (
     ConsistencyError,
@@ -40,8 +37,6 @@ from velocity.py.colonyos.storage.store import Data, Store, check_texts, checked
 from velocity.py.colonyos.types.blueprint import Blueprint, BlueprintHistory, HandlerSpec
 from velocity.py.colonyos.types.identity import Location
 from velocity.py.colonyos.types.process import Process
-
-T = TypeVar("T")
 
 
 class BlueprintSteps(Store):
@@ -257,7 +252,7 @@ class BlueprintSteps(Store):
             if (entry := self._in_turn(namespace, step)) is not None:
                 data.blueprinthistory.insert(*history_document(data, entry))
 
-    def _in_turn(self, namespace: str, step: Callable[[Step], T]) -> T:
+    def _in_turn[T](self, namespace: str, step: Callable[[Step], T]) -> T:
         check_texts(namespace=namespace)
         counter = f"blueprints-{sha256(namespace.encode()).hexdigest()}"
 

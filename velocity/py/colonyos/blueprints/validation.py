@@ -1,7 +1,5 @@
 """Validates a blueprint's specification with the subset of JSON Schema that ColonyOS checks."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from typing import Any
 

@@ -3,8 +3,6 @@
 A label exists while a file has it. /d is a parent of /d/emo, but not of /demo.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity.py.colonyos.storage.documents import count_where

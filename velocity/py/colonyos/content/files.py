@@ -5,8 +5,6 @@ Files with the same colony, label and name are revisions of one file. The newest
 file_labels.py.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity._core.document import Document

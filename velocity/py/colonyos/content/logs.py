@@ -4,8 +4,6 @@ The writer supplies `timestamp`, an integer that is nanoseconds by convention. T
 `added`, which searches and retention use. Lines with equal timestamps are in insertion order.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from datetime import datetime

@@ -3,8 +3,6 @@
 Removing a file does not change a snapshot.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity._core.document import Document

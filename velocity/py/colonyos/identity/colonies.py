@@ -3,8 +3,6 @@
 Ids are not unique: a lookup by id returns the oldest colony.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity._core.document import Document

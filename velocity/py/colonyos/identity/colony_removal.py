@@ -4,8 +4,6 @@ The colony's own record is removed last, so its name stays taken while any of it
 Every batch checks that record, so none can touch a later colony with the same name.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import partial
 

@@ -4,8 +4,6 @@ A removed executor stays as an UNREGISTERED record until its name is registered 
 unique: a lookup by id returns the oldest executor, and an update by id changes all that have it.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

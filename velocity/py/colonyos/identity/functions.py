@@ -1,7 +1,5 @@
 """Functions that executors offer, and their statistics."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity._core.document import Document

@@ -3,8 +3,6 @@
 The step that changes the executor handles the first batch, and an operation handles the rest.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import partial
 from typing import Any

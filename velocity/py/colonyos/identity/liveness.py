@@ -1,7 +1,5 @@
 """Writes deferred heartbeats, and removes the executors whose heartbeats have stopped."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from datetime import datetime
 from functools import partial

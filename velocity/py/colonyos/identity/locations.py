@@ -4,8 +4,6 @@ Ids are not unique: a lookup by id returns the oldest location, and a removal by
 have it.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity._core.document import Document

@@ -1,7 +1,5 @@
 """Members of a colony: its users and its registered executors."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from velocity.py.colonyos.constants import APPROVED, UNREGISTERED

@@ -4,8 +4,6 @@ Stored ids may repeat, so no unique index can enforce this. Instead, every step 
 writes one shared document, which makes concurrent ones conflict.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ Ids are not unique: a lookup by id returns the oldest user, and an update or rem
 to all that have it.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

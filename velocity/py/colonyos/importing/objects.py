@@ -3,8 +3,6 @@
 A row has an attribute for each column that tables.py lists, with NULL replaced by the zero value.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any
 

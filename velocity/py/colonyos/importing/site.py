@@ -3,8 +3,6 @@
 The directory is built as a restore builds it, so it becomes a database only once it is complete.
 """
 
-from __future__ import annotations
-
 import os
 import uuid
 from collections.abc import Callable, Iterator

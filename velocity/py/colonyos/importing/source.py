@@ -1,7 +1,5 @@
 """Source: one snapshot of ColonyOS's tables in PostgreSQL. This module requires psycopg."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterator
 from contextlib import closing, contextmanager
 from typing import Any
@@ -86,7 +84,7 @@ def _settings_in(url: str) -> dict[str, Any]:
         raise ConfigError(_URL_FORM)
     try:
         return conninfo_to_dict(url)
-    except (psycopg.Error, UnicodeError):
+    except psycopg.Error, UnicodeError:
         raise ConfigError(_URL_FORM) from None
 
 
@@ -193,7 +191,7 @@ class Source:
             query.format(SQL(columns), relation, SQL(clause))
         ).fetchall()
 
-    def rows(self, table: Table, size: int) -> Generator[list[Any], None, None]:
+    def rows(self, table: Table, size: int) -> Generator[list[Any]]:
         """Yield the rows as named tuples, in lists of up to `size`, from a server-side cursor."""
         query = SQL("SELECT {} FROM {} AS t ORDER BY {}").format(
             SQL(", ").join(self._column(table, *each) for each in table.types.items()),

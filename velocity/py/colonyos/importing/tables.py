@@ -1,7 +1,5 @@
 """The tables of ColonyOS 1.9.12: their columns, their order and where their rows are stored."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any

@@ -8,8 +8,6 @@ different clients are not ordered, so they are compared only for equality.
 An attribute of an earlier release has a positive number instead, and the higher number applies.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from datetime import datetime

@@ -4,8 +4,6 @@ Each process is read once, when a search first has to pass it. Before every sear
 adds all acknowledged writes, whichever thread, process or node has made them.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Sequence
 from functools import lru_cache

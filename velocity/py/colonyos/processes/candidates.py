@@ -1,7 +1,5 @@
 """The filter for the processes that an executor may run. The index `queue` answers it in order."""
 
-from __future__ import annotations
-
 from functools import lru_cache
 from operator import itemgetter, le
 from typing import Any

@@ -1,7 +1,5 @@
 """Records which server holds the channels of a process in its memory."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from velocity._core.document import Document

@@ -1,7 +1,5 @@
 """Claims that are prepared once and made many times."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Protocol
 

@@ -1,7 +1,5 @@
 """Counts of processes, inside and outside graphs. An index answers each of them."""
 
-from __future__ import annotations
-
 from velocity.py.colonyos.constants import CANCELLED, FAILED, RUNNING, SUCCESS, WAITING
 from velocity.py.colonyos.storage.documents import count_in_state
 from velocity.py.colonyos.storage.store import Store

@@ -4,8 +4,6 @@ No sort order answers limits on several resources at once, so this is a range-en
 The processes are divided into runs, and a search costs one bisection per run and limited resource.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 from heapq import merge

@@ -7,8 +7,6 @@ and the others are in the objects `spec` and `conditions`. `env` is stored as th
 attributes.
 """
 
-from __future__ import annotations
-
 from copy import copy
 from dataclasses import dataclass
 from datetime import datetime

@@ -3,8 +3,6 @@
 Each process is read atomically, but a list is not a snapshot.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import Any
 

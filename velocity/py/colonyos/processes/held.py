@@ -1,7 +1,5 @@
 """Finds the processes of a queue that no hold applies to."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Checks of who controls a process, an executor or a graph, for the write that depends on it."""
 
-from __future__ import annotations
-
 from velocity._core.document import Document
 from velocity._core.errors import NotFoundError, PermissionDeniedError
 from velocity.py.colonyos.constants import RUNNING

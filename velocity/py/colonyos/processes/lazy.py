@@ -4,8 +4,6 @@ A field is computed from the document on first access, so an executor pays only 
 it reads.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -4,8 +4,6 @@ Each transition is a compare-and-swap on the process's document, retried on a co
 documents are not written, because their state is derived (attributes.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import datetime
 from typing import Any

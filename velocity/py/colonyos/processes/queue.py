@@ -6,8 +6,6 @@ pool and location, each in queue order. A claim merges the few ranges that its e
 from.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

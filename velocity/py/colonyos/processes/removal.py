@@ -1,7 +1,5 @@
 """Removes processes together with their attributes and nothing else."""
 
-from __future__ import annotations
-
 from velocity._core.errors import NotFoundError
 from velocity.py.colonyos.constants import CANCELLED, FAILED, RUNNING, SUCCESS, WAITING
 from velocity.py.colonyos.errors import ProcessStateError

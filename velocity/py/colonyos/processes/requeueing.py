@@ -1,7 +1,5 @@
 """Processes that lose their executor go back to the queue."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

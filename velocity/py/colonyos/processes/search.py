@@ -5,8 +5,6 @@ too large. If there are many, a backlog names the first that fit. It only narrow
 database still decides each claim.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Iterator, Sequence
 from itertools import groupby
 from operator import attrgetter

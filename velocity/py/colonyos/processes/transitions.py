@@ -5,10 +5,8 @@ transition's sequence number. Attributes compare it with their own to determine 
 newer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from functools import lru_cache
 from typing import Any
 
@@ -148,7 +146,7 @@ def after(moment: datetime, seconds: float) -> datetime:
     try:
         return moment + _duration(seconds)
     except OverflowError:
-        return datetime.max.replace(tzinfo=timezone.utc) if seconds > 0 else ZERO_TIME
+        return datetime.max.replace(tzinfo=UTC) if seconds > 0 else ZERO_TIME
 
 
 def _waiting(process: Document, moment: datetime, number: int) -> Fields:

@@ -5,8 +5,6 @@ roots, and both ends of each edge list each other. Steps preserve this invariant
 version 0.2.0. Any other write that could break it must clear the field.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

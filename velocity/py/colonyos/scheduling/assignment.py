@@ -4,8 +4,6 @@ A process outside graphs is claimed by one atomic operation of the core, as in s
 process in a graph requires a transaction, because the graph changes too.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from time import monotonic
 from typing import Any, NamedTuple

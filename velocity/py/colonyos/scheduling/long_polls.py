@@ -1,7 +1,5 @@
 """What a server needs in addition to assign_process, to let executors wait for processes."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from velocity._core.document import Document

@@ -3,8 +3,6 @@
 Their names are stored, so a pause survives a restart.
 """
 
-from __future__ import annotations
-
 from velocity.py.colonyos.storage.holds import PAUSED, paused_names, set_paused_names
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import Data, Store, check_text

@@ -4,8 +4,6 @@ After one has lost such a race, it takes for a while any of the first processes 
 submitted at the same time and with the same priority.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from time import monotonic

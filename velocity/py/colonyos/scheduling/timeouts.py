@@ -6,8 +6,6 @@ process's deadline is starttime plus maxexectime, and no index holds that sum. I
 one aggregation groups the processes by them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import datetime
 from itertools import chain

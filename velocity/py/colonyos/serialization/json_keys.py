@@ -1,7 +1,5 @@
 """Matches the keys of a JSON object to fields as Go's encoding/json does: in any letter case."""
 
-from __future__ import annotations
-
 from typing import Any
 
 

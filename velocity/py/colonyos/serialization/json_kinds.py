@@ -7,8 +7,6 @@ to the functions in NAMES, which accept any valid value, replace None with the d
 SchemaError with the field's name.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import ItemsView
 from dataclasses import dataclass

@@ -6,15 +6,13 @@ be null. The functions that read and write a class run for every process, so the
 its fields as straight-line Python, on first use. json_kinds.py has the templates.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import typing
 from collections.abc import Callable
 from datetime import tzinfo
 from functools import cached_property
 from string import Template
-from typing import Any, ClassVar, TypeVar
+from typing import Any, ClassVar
 
 from velocity.py.colonyos.serialization.json_keys import Keys
 from velocity.py.colonyos.serialization.json_kinds import (
@@ -26,8 +24,6 @@ from velocity.py.colonyos.serialization.json_kinds import (
     wrong,
 )
 from velocity.py.colonyos.serialization.json_values import read_json
-
-J = TypeVar("J", bound="JSONObject")
 
 _OMITTED, _KEY, _KIND = "omitted", "key", "kind"
 
@@ -75,7 +71,7 @@ class JSONObject:
         return self._codec.to_json(self)
 
     @classmethod
-    def from_dict(cls: type[J], d: dict[str, Any]) -> J:
+    def from_dict[J: JSONObject](cls: type[J], d: dict[str, Any]) -> J:
         """Create an object from a dict of JSON values.
 
         Args:
@@ -90,7 +86,7 @@ class JSONObject:
         return cls.read(d, False)
 
     @classmethod
-    def from_json(cls: type[J], s: str | bytes) -> J:
+    def from_json[J: JSONObject](cls: type[J], s: str | bytes) -> J:
         """Create an object from JSON.
 
         Args:
@@ -106,7 +102,7 @@ class JSONObject:
         return cls.read(d, True)
 
     @classmethod
-    def read(cls: type[J], d: dict[str, Any], own: bool) -> J:
+    def read[J: JSONObject](cls: type[J], d: dict[str, Any], own: bool) -> J:
         """Like `from_dict`, but use the lists and dicts of `d` without copying if `own` is True.
 
         Args:

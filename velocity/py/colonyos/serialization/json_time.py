@@ -1,15 +1,13 @@
 """Times in the ColonyOS format: RFC 3339 strings, including Go's zero time."""
 
-from __future__ import annotations
-
 import re
-from datetime import datetime, timedelta, timezone, tzinfo
+from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Any
 
 from velocity._core.errors import SchemaError
 from velocity.py.colonyos.constants import ZERO_TIME
 
-EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _ZERO_TEXT = "0001-01-01T00:00:00Z"
 _RFC3339 = re.compile(
     r"([0-9]{4})-([0-9]{2})-([0-9]{2})[Tt]([0-9]{2}):([0-9]{2}):([0-9]{2})"
@@ -17,18 +15,18 @@ _RFC3339 = re.compile(
 )
 
 
-def write_time(time: Any, where: str, zone: tzinfo = timezone.utc) -> str:
+def write_time(time: Any, where: str, zone: tzinfo = UTC) -> str:
     """Format a datetime as RFC 3339 in a zone, with up to six fractional digits.
 
     Raises SchemaError, with the field name `where`, unless it is a timezone-aware datetime.
     """
     if time is ZERO_TIME:
         return _ZERO_TEXT
-    if type(time) is not datetime or time.tzinfo is not timezone.utc:
+    if type(time) is not datetime or time.tzinfo is not UTC:
         time = utc(time, where)
     if time == ZERO_TIME:  # clients recognize it in UTC, and some cannot read the year 0
         return _ZERO_TEXT
-    text: str = (time if zone is timezone.utc else _local(time, zone)).isoformat()
+    text: str = (time if zone is UTC else _local(time, zone)).isoformat()
     clock, offset = text[:26].rstrip("0") if time.microsecond else text[:19], text[-6:]
     return clock + ("Z" if offset == "+00:00" else offset)
 
@@ -72,7 +70,7 @@ def read_time(value: Any, where: str) -> datetime:
             int(minute),
             int(second),
             int(fraction[:6].ljust(6, "0")) if fraction else 0,
-            timezone.utc,
+            UTC,
         )
         if sign is None:
             return time
@@ -85,10 +83,10 @@ def utc(time: Any, where: str) -> datetime:
     """Convert a datetime to UTC. Raises SchemaError unless it is timezone-aware."""
     if not isinstance(time, datetime) or time.tzinfo is None:
         raise SchemaError(f"{where} must be a timezone-aware datetime, got {time!r:.80}")
-    if time.tzinfo is timezone.utc:
+    if time.tzinfo is UTC:
         return time
     try:
-        return time.astimezone(timezone.utc)
+        return time.astimezone(UTC)
     except OverflowError as error:
         raise SchemaError(f"{where} must be in the years 1 to 9999 in UTC, got {time}") from error
 

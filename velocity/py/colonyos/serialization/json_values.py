@@ -4,8 +4,6 @@ A value that JSON cannot represent (NaN, bytes, a set, a non-string key) raises 
 path. Tuples are written as lists. Integers can have any size.
 """
 
-from __future__ import annotations
-
 import json
 import json.encoder
 import math

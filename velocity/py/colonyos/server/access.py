@@ -3,24 +3,20 @@
 A handler runs only after the caller's role has been checked, in the colony of the message's target.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from enum import Enum
 from functools import cached_property
 from inspect import isasyncgenfunction
 from operator import attrgetter
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from velocity._core.errors import NotFoundError
 from velocity.py.colonyos.identity.members import Member
-from velocity.py.colonyos.serialization.json_object import J
+from velocity.py.colonyos.serialization.json_object import JSONObject
 from velocity.py.colonyos.server.context import Context
 from velocity.py.colonyos.server.protocol.errors import access_denied
 from velocity.py.colonyos.server.protocol.fields import Fields
-
-T = TypeVar("T")
 
 
 class Role(Enum):
@@ -77,7 +73,7 @@ class Request(Fields):
 
 
 @dataclass(frozen=True)
-class Target(Generic[T]):
+class Target[T]:
     """The object that a message is about: how to get it, and the name of its colony."""
 
     load: Callable[[Request], T]
@@ -88,16 +84,16 @@ SERVER: Target[None] = Target(lambda _: None, lambda _: "")
 COLONY: Target[str] = Target(lambda request: request.text("colonyname"), str)
 
 
-def carried(field: str, kind: type[J]) -> Target[J]:
+def carried[J: JSONObject](field: str, kind: type[J]) -> Target[J]:
     """Return the target for an object in the message that has its own `colonyname`."""
     return Target(lambda request: request.object(field, kind), attrgetter("colonyname"))
 
 
-Handler = Callable[[Request, T], Any]
+type Handler[T] = Callable[[Request, T], Any]
 
 
 @dataclass(frozen=True)
-class MessageType(Generic[T]):
+class MessageType[T]:
     """A handler is one of two kinds.
 
     A plain function returns the reply, or a type of results.py. See messages/costs.py.
@@ -122,7 +118,7 @@ class MessageType(Generic[T]):
 class MessageTable(dict[str, MessageType[Any]]):
     """Message types by name."""
 
-    def add(
+    def add[T](
         self, name: str, role: Role, target: Target[T], reply_type: str | None = None
     ) -> Callable[[Handler[T]], Handler[T]]:
         """Return a decorator that registers a handler. By default, a reply has the same type."""
@@ -134,7 +130,7 @@ class MessageTable(dict[str, MessageType[Any]]):
         return register
 
 
-def existing(found: T | None, kind: str, key: str) -> T:
+def existing[T](found: T | None, kind: str, key: str) -> T:
     """Return the result of a lookup. Raises NotFoundError if it is None."""
     if found is None:
         raise NotFoundError(f"{kind} {key!r:.80} does not exist")

@@ -1,7 +1,5 @@
 """Assembles a ColonyOS server, and shuts it down."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import replace

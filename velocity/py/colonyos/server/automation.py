@@ -4,8 +4,6 @@ A suspended one has the reason in its field `suspended`, and only retry_suspende
 The adapter's own calls ignore that field, because a program need not register its initiators.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Bounds the size of each request's body, and the total size of all bodies."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 from time import monotonic
 from typing import Protocol

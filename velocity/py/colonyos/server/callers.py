@@ -1,7 +1,5 @@
 """Collects the signers of requests, so that one periodic write records all their heartbeats."""
 
-from __future__ import annotations
-
 KEPT_MAX = 100_000  # ids during an outage; anyone can sign with a new key
 
 

@@ -1,7 +1,5 @@
 """A timer whose work runs separately for each colony, so that a backlog delays only its own."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Iterator

@@ -5,8 +5,6 @@ client to complete a handshake, send a request or read a response, and has a dea
 a new connection replaces the one that has waited longest, so silent clients cannot lock out others.
 """
 
-from __future__ import annotations
-
 import asyncio
 import resource
 from collections.abc import Coroutine
@@ -103,7 +101,7 @@ class Connections:
         for _ in range(ACCEPTS_MAX):
             try:
                 client, address = self._listener.accept()
-            except (BlockingIOError, ConnectionError):
+            except BlockingIOError, ConnectionError:
                 return
             except OSError as error:
                 self._loop.remove_reader(self._listener)  # until the next sweep

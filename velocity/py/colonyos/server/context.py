@@ -1,7 +1,5 @@
 """The state that all requests of a server share."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing
 

@@ -1,7 +1,5 @@
 """Turns the body of a request into its reply: authenticates it, queues it and calls the handler."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
 from functools import partial
@@ -55,7 +53,7 @@ class Dispatcher:
 
     async def subscribe(
         self, body: bytes, is_connected: Callable[[], bool]
-    ) -> AsyncGenerator[Reply, None]:
+    ) -> AsyncGenerator[Reply]:
         """Yield the frames of a subscription. An error becomes the last frame."""
         context = self._context
         try:

@@ -5,8 +5,6 @@ The sync runs in a thread, so a stalled disk does not stop the event loop. The l
 for it, which costs less CPU than competing for the GIL and waking for each new request.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections import deque

@@ -1,7 +1,5 @@
 """The HTTP protocol of one client. It handles one request at a time, and responds in order."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import Callable, Coroutine

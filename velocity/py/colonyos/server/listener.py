@@ -1,7 +1,5 @@
 """The socket on which the server accepts clients."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The Prometheus metrics of a ColonyOS server. A request only increments two numbers."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator

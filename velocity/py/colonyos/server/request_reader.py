@@ -1,7 +1,5 @@
 """Collects HTTP requests from the callbacks of httptools, which has no limits of its own."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 
 from httptools import HttpParserError, HttpParserUpgrade, HttpRequestParser

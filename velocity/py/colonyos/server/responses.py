@@ -1,7 +1,5 @@
 """HTTP responses. Pages of any origin may read them, because only a signature gives access."""
 
-from __future__ import annotations
-
 from email.utils import formatdate
 from functools import lru_cache
 from http import HTTPStatus

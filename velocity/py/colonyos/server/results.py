@@ -1,7 +1,5 @@
 """The results of handlers that need more from the event loop than sending a reply."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from functools import partial

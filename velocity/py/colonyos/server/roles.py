@@ -4,13 +4,10 @@ The cache of members only saves the search for a document. Every use reads that 
 a revocation applies at once, whichever process or node has made it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from operator import itemgetter
 from time import monotonic
-from typing import TypeVar
 
 from velocity._core.errors import VelocityError
 from velocity.py.api.collection import Collection
@@ -18,9 +15,6 @@ from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.admin.security import SERVER_ID
 from velocity.py.colonyos.identity.executors import REGISTERED
 from velocity.py.colonyos.identity.members import Member, find_member, is_still_approved
-
-K = TypeVar("K")
-V = TypeVar("V")
 
 CALLERS_MAX = 50_000
 COLONY_SECONDS = 60.0  # for which a caller counts towards the colony that has last admitted it
@@ -93,7 +87,7 @@ class Roles:
         return object()
 
 
-def _remember(cache: dict[K, V], key: K, value: V) -> None:
+def _remember[K, V](cache: dict[K, V], key: K, value: V) -> None:
     if len(cache) >= CALLERS_MAX:
         cache.clear()
     cache[key] = value

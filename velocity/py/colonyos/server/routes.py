@@ -1,7 +1,5 @@
 """The paths of the HTTP server."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from http import HTTPStatus

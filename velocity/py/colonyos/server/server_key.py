@@ -4,8 +4,6 @@ A new key is synced under a temporary name before its id is stored, so no crash 
 its key. It gets its final name once that id has won, and is removed if another id has.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import secrets

@@ -1,9 +1,7 @@
 """The settings of a ColonyOS server."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
-from datetime import timezone, tzinfo
+from datetime import UTC, tzinfo
 
 from velocity.py.platform.cgroup import budget
 
@@ -16,7 +14,7 @@ class ServerSettings:
     host: str = "127.0.0.1"
     port: int = 50080
     tls: bool = False
-    zone: tzinfo = timezone.utc  # of replies, and of the cron expressions that name none
+    zone: tzinfo = UTC  # of replies, and of the cron expressions that name none
     timeout_period: float = 1.0
     cron_period: float = 1.0
     generator_period: float = 1.0

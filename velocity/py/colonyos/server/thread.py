@@ -1,21 +1,16 @@
 """Runs a server on an event loop in its own thread."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Iterator
 from concurrent.futures import Future
 from contextlib import AbstractAsyncContextManager, contextmanager
-from typing import TypeVar
 
 import uvloop
 
-T = TypeVar("T")
-
 
 @contextmanager
-def in_thread(server: AbstractAsyncContextManager[T]) -> Iterator[T]:
+def in_thread[T](server: AbstractAsyncContextManager[T]) -> Iterator[T]:
     """Enter and leave an asynchronous context manager. Its errors are raised in this thread."""
     started: Future[T] = Future()
     stop: Future[None] = Future()

@@ -1,7 +1,5 @@
 """A thread pool whose queues are served in turn, so that a long one does not delay the others."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections import Counter, deque

@@ -1,15 +1,10 @@
 """Limits each colony's share of the event loop and of the GIL."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections import deque
 from collections.abc import Callable
 from time import monotonic, sleep, thread_time
-from typing import TypeVar
-
-T = TypeVar("T")
 
 # Seconds.
 TURN = 0.005  # of a colony's inline calls, after which the others wait for the loop's next pass
@@ -69,7 +64,7 @@ class BulkPacer:
         if colony != self._last_colony:
             self._last_colony, self._contended_until = colony, monotonic() + CONTENTION
 
-    def run(self, colony: str | None, function: Callable[[], T]) -> T:
+    def run[T](self, colony: str | None, function: Callable[[], T]) -> T:
         """Call a function in this worker thread, after any pause that its colony owes."""
         now = monotonic()
         pause = self._paid_at.get(colony, now) - now - BURST

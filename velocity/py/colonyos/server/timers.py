@@ -7,8 +7,6 @@ even with two leaders.
 A timer begins no work without a majority, because shutdown would have to wait for it to time out.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator

@@ -4,8 +4,6 @@ A socket is closed when its last subscription has ended, and after an error fram
 rights therefore holds one only until the deadline for its first request.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import aclosing
 from http import HTTPStatus

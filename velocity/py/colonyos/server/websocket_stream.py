@@ -1,7 +1,5 @@
 """A WebSocket on an HTTP connection. The sans-I/O layer of `websockets` does the framing."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import suppress

@@ -1,12 +1,10 @@
 """Decides where a call of the database runs: on the event loop, or in its colony's threads."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from enum import Enum, auto
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from velocity._core.engine import WouldBlock, without_sync_wait
 from velocity._core.loggers import child_logger
@@ -16,8 +14,6 @@ from velocity.py.colonyos.server.group_commit import GroupCommit
 from velocity.py.colonyos.server.thread_pool import Done, Lane, ThreadPool
 from velocity.py.colonyos.server.time_shares import BulkPacer, InlineQueues
 from velocity.py.embedded.backend import engine_of
-
-T = TypeVar("T")
 
 _log = child_logger("colonyos")
 
@@ -76,7 +72,7 @@ class Workers:
         else:
             self._call_in_thread(function, done, colony, cost)
 
-    def run(
+    def run[T](
         self,
         function: Callable[..., T],
         *arguments: Any,

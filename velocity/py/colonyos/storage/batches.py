@@ -1,7 +1,5 @@
 """Reads any number of documents in batches of a bounded size, in linear time."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import takewhile

@@ -1,7 +1,5 @@
 """The adapter's steps on a cluster node."""
 
-from __future__ import annotations
-
 from velocity.py.cluster.spanning import SpanningTransaction
 from velocity.py.colonyos.storage.step import Step
 

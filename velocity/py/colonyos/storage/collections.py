@@ -11,8 +11,6 @@ On a sharded database, only the collections that grow with the work's output are
 unique names cost much less on one shard.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

@@ -4,8 +4,6 @@ It compares commit timestamps, which order writes even if the clocks of nodes di
 only when the database's clock is set back.
 """
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 
 from velocity._core.document import Document

@@ -3,8 +3,6 @@
 Only ids and a few small fields are read, so the size of the documents does not matter.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple
 
@@ -91,7 +89,7 @@ def try_deletion(
             fill(Deletion(store, step, room))
             if step.follow_ups:
                 raise _TooLargeError
-    except (_TooLargeError, ConflictError, ConsistencyError):
+    except _TooLargeError, ConflictError, ConsistencyError:
         return False
     return True
 

@@ -1,7 +1,5 @@
 """Queries on string fields: ids, names and labels. Other values raise SchemaError."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 
@@ -55,7 +53,7 @@ def insert_large_once(store: Store, name: str, id: str, fields: dict[str, Any], 
     """Like insert_once, but in a transaction, which can exceed the size of a Raft log entry."""
     try:
         store._atomically(lambda step: step.insert(name, id, fields))
-    except (DuplicateKeyError, UniqueError):
+    except DuplicateKeyError, UniqueError:
         raise DuplicateKeyError(f"{what} already exists") from None
 
 

@@ -3,8 +3,6 @@
 An index must provide the order. Each page is a separate read, so the result is not one snapshot.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import Any

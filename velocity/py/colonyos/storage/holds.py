@@ -4,8 +4,6 @@ They share a document with the names of the paused colonies. An assignment reads
 anyway, and a change to it wakes the waiting executors.
 """
 
-from __future__ import annotations
-
 import json
 from datetime import datetime
 from typing import Any, NamedTuple

@@ -5,14 +5,12 @@ be run again from its start, and by several threads at once. Each of its steps c
 record still exists, so a runner that has stalled changes nothing after another has finished.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import datetime
 from functools import partial
 from time import monotonic
-from typing import Any, TypeVar
+from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.engine import before_commit_wait
@@ -24,7 +22,6 @@ from velocity.py.colonyos.storage.holds import Hold, add_hold, release_hold
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import Data, Store, now
 
-T = TypeVar("T")
 Work = Callable[..., None]  # takes the operation, and its arguments by keyword
 
 RENEWAL_PERIOD = 1.0  # seconds after which a runner records that it is still running
@@ -57,7 +54,7 @@ class Operation:
             _kinds[self._kind](self, **self._arguments)
             self.atomically(partial(end_operation, self._id.removeprefix(_PREFIX)))
 
-    def atomically(self, batch: Callable[[Step], T]) -> T:
+    def atomically[T](self, batch: Callable[[Step], T]) -> T:
         """Run one batch as a transaction, retrying on a conflict."""
 
         def checked(step: Step) -> T:

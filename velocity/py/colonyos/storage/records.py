@@ -1,16 +1,12 @@
 """StoredForm: converts between a dataclass and the fields of its document."""
 
-from __future__ import annotations
-
 import dataclasses
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from velocity._core.document import Document
 
-R = TypeVar("R")
 
-
-class StoredForm(Generic[R]):
+class StoredForm[R]:
     """Stores each field of a dataclass under its own name, in the order of the class.
 
     Args:

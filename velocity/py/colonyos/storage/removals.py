@@ -5,8 +5,6 @@ operation that removes a page at a time. A page that fails is split. A single do
 deleted alone, in the step that begins the removal of its dependents, so none is ever orphaned.
 """
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Callable, Iterator

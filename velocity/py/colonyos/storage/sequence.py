@@ -6,8 +6,6 @@ database before any of its numbers is used, and the rest of it is discarded when
 Blocks would order a cluster's documents by the node that added them, so nodes use the time instead.
 """
 
-from __future__ import annotations
-
 import threading
 import weakref
 from collections import deque

@@ -1,7 +1,5 @@
 """Step: the transaction in which the adapter changes several documents."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, Literal
 

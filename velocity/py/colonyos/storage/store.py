@@ -5,8 +5,6 @@ documents) as transactions that are retried on a conflict. It is thread-safe wit
 only close() changes its state.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterable, Mapping, Sized
 from contextlib import suppress
@@ -14,7 +12,7 @@ from datetime import datetime, timedelta
 from functools import partial
 from time import time_ns
 from types import TracebackType
-from typing import Any, TypeVar
+from typing import Any
 
 from velocity._core.codec import decode_time
 from velocity._core.document import Document
@@ -47,9 +45,6 @@ from velocity.py.config.settings import Config
 from velocity.py.records.enums import Consistency
 from velocity.py.runtime.threads import released_on_fork
 from velocity.py.runtime.uninterrupted import uninterrupted
-
-T = TypeVar("T")
-S = TypeVar("S", bound="Store")
 
 _making = released_on_fork(threading.Lock())  # held while collections are created
 LOCK_LEASE = 1.0  # seconds for which a step that keeps conflicting can stop other writers
@@ -127,7 +122,7 @@ class Store:
                 self._db.close()
             raise
 
-    def __enter__(self: S) -> S:
+    def __enter__[S: Store](self: S) -> S:
         _ = self._data
         return self
 
@@ -205,7 +200,7 @@ class Store:
             child_logger("colonyos").warning("collection %r is not sharded: %s", name, error)
             return collection
 
-    def _atomically(self, step: Callable[[Step], T]) -> T:
+    def _atomically[T](self, step: Callable[[Step], T]) -> T:
         """Run a step as a transaction, retrying on a conflict.
 
         After a few conflicts it locks the collections that it reads, or else backs off. Raises
@@ -226,7 +221,7 @@ class Store:
             follow_up(self)
         return result
 
-    def _repeat(self, step: Callable[[Step], T], failed: Step) -> tuple[T, Step]:
+    def _repeat[T](self, step: Callable[[Step], T], failed: Step) -> tuple[T, Step]:
         among_rivals = Turn()
         try:
             if failed.competes_for:
@@ -280,7 +275,7 @@ def ago(*, days: int = 0, seconds: int = 0) -> datetime:
         return ZERO_TIME
 
 
-def checked(value: Any, type_: type[T], what: str) -> T:
+def checked[T](value: Any, type_: type[T], what: str) -> T:
     """Return the value. Raises SchemaError unless it has the type."""
     if not isinstance(value, type_):
         wrong(what, type_, value)
@@ -296,7 +291,7 @@ def insert_once(collection: Collection, id: str, fields: Mapping[str, Any], what
     """Insert a document. Raises DuplicateKeyError if its id or unique name already exists."""
     try:
         collection.insert(id, fields)
-    except (DuplicateKeyError, UniqueError):
+    except DuplicateKeyError, UniqueError:
         raise DuplicateKeyError(f"{what} already exists") from None
 
 

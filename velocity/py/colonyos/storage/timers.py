@@ -1,20 +1,15 @@
 """Helpers for the operations that a server calls periodically."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any, TypeVar
+from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import UnavailableError, VelocityError
 
-D = TypeVar("D")
-T = TypeVar("T")
-
-Due = tuple[list[Any], Callable[[Any], Iterator[T]]]  # items, and how to handle each
+type Due[T] = tuple[list[Any], Callable[[Any], Iterator[T]]]  # items, and how to handle each
 
 
-def handle_each(due: Iterable[D], handle: Callable[[D], Iterator[T]]) -> list[T]:
+def handle_each[D, T](due: Iterable[D], handle: Callable[[D], Iterator[T]]) -> list[T]:
     """Handle each item, and return all results.
 
     An error does not stop the others, and the first is raised at the end. UnavailableError is
@@ -23,7 +18,9 @@ def handle_each(due: Iterable[D], handle: Callable[[D], Iterator[T]]) -> list[T]
     return [each for each in handle_in_steps(due, handle) if each is not None]
 
 
-def handle_in_steps(due: Iterable[D], handle: Callable[[D], Iterator[T]]) -> Iterator[T | None]:
+def handle_in_steps[D, T](
+    due: Iterable[D], handle: Callable[[D], Iterator[T]]
+) -> Iterator[T | None]:
     """Like handle_each, but lazily. Yields each result, and None after each item."""
     failed: VelocityError | None = None
     for document in due:

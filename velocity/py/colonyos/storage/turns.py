@@ -7,8 +7,6 @@ This only prevents conflicts. Correctness depends on the checks of each commit, 
 other processes and nodes.
 """
 
-from __future__ import annotations
-
 import threading
 from weakref import WeakValueDictionary
 

@@ -1,10 +1,8 @@
 """Generators and crons, which start workflows by argument count or on a schedule."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 from velocity._core.errors import QueryError
 from velocity.py.colonyos.constants import ZERO_TIME
@@ -152,7 +150,7 @@ class Cron(JSONObject):
             SchemaError: If `now` is naive.
         """
         if self.interval <= 0:
-            return next_match(self.cronexpression, now or datetime.now(timezone.utc))
+            return next_match(self.cronexpression, now or datetime.now(UTC))
         seconds = random.randrange(self.interval) if self.random else self.interval
         try:
             return _moment(now) + timedelta(seconds=seconds)
@@ -171,4 +169,4 @@ class Cron(JSONObject):
 
 
 def _moment(now: datetime | None) -> datetime:
-    return datetime.now(timezone.utc) if now is None else utc(now, "now")
+    return datetime.now(UTC) if now is None else utc(now, "now")

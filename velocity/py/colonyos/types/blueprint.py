@@ -1,10 +1,8 @@
 """Blueprints (desired states that executors reconcile), their definitions and their history."""
 
-from __future__ import annotations
-
 import copy
 from dataclasses import dataclass, field
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 from velocity.py.colonyos.constants import ZERO_TIME
@@ -68,7 +66,7 @@ class Blueprint(JSONObject):
             name: The blueprint's name.
             namespace: The colony name in the metadata.
         """
-        now = datetime.now(timezone.utc)
+        now = datetime.now(UTC)
         metadata = BlueprintMetadata(name, namespace, generation=1, createdAt=now, updatedAt=now)
         return cls(random_id(), kind, metadata)
 
@@ -81,7 +79,7 @@ class Blueprint(JSONObject):
         """
         self.spec[key] = value
         self.metadata.generation += 1
-        self.metadata.updatedAt = datetime.now(timezone.utc)
+        self.metadata.updatedAt = datetime.now(UTC)
 
     def set_status(self, key: str, value: Any) -> None:
         """Set a key of `status`, and set `updatedAt` to now.
@@ -91,7 +89,7 @@ class Blueprint(JSONObject):
             value: A JSON value.
         """
         self.status[key] = value
-        self.metadata.updatedAt = datetime.now(timezone.utc)
+        self.metadata.updatedAt = datetime.now(UTC)
 
 
 @dataclass
@@ -225,7 +223,7 @@ class BlueprintDefinition(JSONObject):
             executortype: The type of the executors that reconcile the blueprints.
             functionname: The function that reconciles them.
         """
-        now = datetime.now(timezone.utc)
+        now = datetime.now(UTC)
         names = BlueprintDefinitionNames(kind, f"{kind}List", kind.lower(), plural)
         handler = HandlerSpec(executortype, functionname)
         spec = BlueprintDefinitionSpec(group, version, names, scope, handler=handler)
@@ -282,7 +280,7 @@ class BlueprintHistory(JSONObject):
             metadata.generation,
             copy.deepcopy(blueprint.spec),
             copy.deepcopy(blueprint.status),
-            datetime.now(timezone.utc),
+            datetime.now(UTC),
             changedby,
             changetype,
         )

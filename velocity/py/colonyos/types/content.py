@@ -1,7 +1,5 @@
 """Logs, files, labels and snapshots."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import datetime
 

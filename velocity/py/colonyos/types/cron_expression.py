@@ -5,10 +5,8 @@ never matches, and a repeated time matches twice. robfig/cron also misses or shi
 clock skips midnight or half an hour; this module does not.
 """
 
-from __future__ import annotations
-
 import re
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from fractions import Fraction
 
 from velocity._core.errors import QueryError
@@ -45,7 +43,7 @@ def next_match(expression: str, now: datetime) -> datetime:
     if not isinstance(expression, str):
         raise QueryError(f"cron expression must be a string, got {type(expression).__name__}")
     start = utc(now, "now").replace(microsecond=0)
-    text, zone = expression.strip(), now.tzinfo or timezone.utc
+    text, zone = expression.strip(), now.tzinfo or UTC
     if text.startswith(("TZ=", "CRON_TZ=")):
         parts = _ZONE.fullmatch(text)
         if parts is None:

@@ -1,7 +1,5 @@
 """Deferred: JSON objects that may stand for a document of the database."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity._core.document import OfDocument

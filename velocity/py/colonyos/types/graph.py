@@ -1,7 +1,5 @@
 """Process graphs: the processes of a workflow, their dependencies and their layout."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import datetime
 

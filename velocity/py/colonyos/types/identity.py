@@ -1,7 +1,5 @@
 """Colonies, users, executors and their capabilities, functions and locations."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import datetime
 

@@ -1,9 +1,7 @@
 """Process, a submitted function specification, and its attributes."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 from velocity.py.colonyos.constants import PENDING, RUNNING, WAITING, ZERO_TIME
@@ -145,12 +143,12 @@ class Process(Deferred):
 
     def waiting_time(self) -> float:
         """Return the seconds from submission to start, or to now if the process is `WAITING`."""
-        end = datetime.now(timezone.utc) if self.state == WAITING else self.starttime
+        end = datetime.now(UTC) if self.state == WAITING else self.starttime
         return (end - self.submissiontime).total_seconds()
 
     def processing_time(self) -> float:
         """Return the seconds from start to end, or to now if the process is `RUNNING`."""
-        end = datetime.now(timezone.utc) if self.state == RUNNING else self.endtime
+        end = datetime.now(UTC) if self.state == RUNNING else self.endtime
         return (end - self.starttime).total_seconds()
 
     def set_submission_time(self, t: datetime) -> None:

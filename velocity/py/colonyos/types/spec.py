@@ -1,7 +1,5 @@
 """Function specifications, their conditions, and workflow specifications."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any
 

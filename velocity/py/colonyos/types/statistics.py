@@ -1,7 +1,5 @@
 """Statistics: counts of colonies, executors, processes and workflows."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from velocity.py.colonyos.serialization.json_object import JSONObject

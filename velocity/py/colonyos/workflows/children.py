@@ -1,7 +1,5 @@
 """Processes that are added to a workflow while it runs."""
 
-from __future__ import annotations
-
 from copy import copy
 from datetime import datetime
 

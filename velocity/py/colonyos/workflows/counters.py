@@ -12,8 +12,6 @@ A query copies the whole witness, which may have thousands of children. A read b
 512 KiB. So a child's few parents are read by id, and a step reuses its witnesses.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity._core.document import Document

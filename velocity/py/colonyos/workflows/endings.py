@@ -4,8 +4,6 @@ A small graph ends in the caller's step. For a large one, that step sets only th
 stops its assignments. The processes follow in batches, which busy executors cannot starve.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 from functools import partial
 from typing import Any, NamedTuple

@@ -4,8 +4,6 @@ ProcessGraph.resolve() runs inside the caller's transaction, so its changes beco
 atomically and are computed again after a conflict.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from velocity._core.engine import before_commit_wait

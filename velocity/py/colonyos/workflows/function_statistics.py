@@ -1,7 +1,5 @@
 """Function statistics: call counts, waiting times and execution times."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any
 

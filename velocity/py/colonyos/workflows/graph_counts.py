@@ -1,7 +1,5 @@
 """Numbers of process graphs, counted by an index."""
 
-from __future__ import annotations
-
 from velocity.py.colonyos.constants import CANCELLED, FAILED, RUNNING, SUCCESS, WAITING
 from velocity.py.colonyos.storage.documents import count_in_state
 from velocity.py.colonyos.storage.store import Store

@@ -1,7 +1,5 @@
 """Drawings of process graphs: a node for each process, an edge from each parent to its child."""
 
-from __future__ import annotations
-
 from velocity.py.colonyos.constants import CANCELLED, FAILED, RUNNING, SUCCESS, WAITING
 from velocity.py.colonyos.processes.lazy import stored_process
 from velocity.py.colonyos.storage.documents import by_id

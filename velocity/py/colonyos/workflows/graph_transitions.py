@@ -5,8 +5,6 @@ It walks the graph if that is not known to be resolved, or would stop without ha
 More children than fit in a batch are released after the step, by an operation.
 """
 
-from __future__ import annotations
-
 import sys
 from datetime import datetime
 from functools import partial

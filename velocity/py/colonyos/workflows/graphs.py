@@ -3,8 +3,6 @@
 A graph stores only its roots. Membership and edges are stored in the processes.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any
 

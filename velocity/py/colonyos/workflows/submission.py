@@ -3,8 +3,6 @@
 It is one transaction at any size: it writes only new documents, so nothing can conflict with it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from copy import copy
 from datetime import datetime

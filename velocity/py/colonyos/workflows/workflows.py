@@ -3,8 +3,6 @@
 These are operations of the ColonyOS server: closing a process also resolves its graph.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any
 

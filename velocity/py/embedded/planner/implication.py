@@ -7,8 +7,6 @@ is not true of negations: [5, None] equals 5 and fails {"$ne": None}. All other 
 follow only from identical ones.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import date, datetime
 from typing import Any, NamedTuple

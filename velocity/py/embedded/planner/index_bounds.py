@@ -5,10 +5,8 @@ A key is self-delimiting and begins with neither 00 nor FF, so all entries with 
 not all others (see the keys of decimals).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from typing import Any
 
 from velocity._core.document import KEY_CLASSES, order_key
@@ -19,7 +17,7 @@ from velocity.py.values.sorting import in_order
 Range = tuple[bytes, bytes]  # inclusive start, exclusive end
 
 _INVERTED = bytes(range(255, -1, -1))
-_TIMES: dict[type, date] = {datetime: datetime(1970, 1, 1, tzinfo=timezone.utc), date: date.min}
+_TIMES: dict[type, date] = {datetime: datetime(1970, 1, 1, tzinfo=UTC), date: date.min}
 
 
 def value_key(value: Any, direction: int) -> bytes:

@@ -14,8 +14,6 @@ ranges are merged, a document's entries are identical after the prefix, and the 
 once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import product
 

@@ -4,8 +4,6 @@ The values in a filter are numbered in order, as python/pyquery.h collects them.
 specifies the positions of the values that form its index keys (query/cached_plan.h).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
@@ -143,7 +141,7 @@ def cached_plan(plan: Plan, filter: Mapping[str, Any], order: Sort) -> CachedPla
     """
     try:
         cached = CachedPlan(plan, filter, order)
-    except (KeyError, SchemaError):
+    except KeyError, SchemaError:
         return None
     return cached if len(cached.sources) <= SOURCES_MAX else None
 

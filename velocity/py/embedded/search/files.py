@@ -6,8 +6,6 @@ STATE is written after the files, so it is never ahead of them, and applying cha
 harmless. An invalid index is rebuilt without loss of data.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import secrets
@@ -159,7 +157,7 @@ def checked_state(path: Path, fields: list[str]) -> tuple[int, Sums]:
         state = json.loads((path / STATE).read_text(encoding="utf-8"))
         definition, sequence = (state["format"], state["fields"]), state["sequence"]
         sums = {name: (size, sum) for name, (size, sum) in state["files"].items()}
-    except (KeyError, TypeError, AttributeError, RecursionError):
+    except KeyError, TypeError, AttributeError, RecursionError:
         raise ValueError("the STATE file is malformed") from None
     if definition != (FORMAT, fields) or not isinstance(sequence, int):
         raise ValueError("the index has different fields or a different format version")

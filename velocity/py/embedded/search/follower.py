@@ -5,8 +5,6 @@ directory, in memory or among the temporary files, with links to the owner's fil
 immutable, and one that the owner removes stays readable while it is in use.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Highlighting: the fragment of a text that contains the most search terms."""
 
-from __future__ import annotations
-
 import html
 import re
 from collections.abc import Callable

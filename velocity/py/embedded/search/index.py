@@ -5,8 +5,6 @@ feed that were acknowledged since the last one. It stores only terms; documents 
 collection. Any thread may search, but searches of one collection are serialized.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Callable, Iterable, Mapping

@@ -11,8 +11,6 @@
 Text without letters or digits is ignored. A word with several tokens (e-mail) is a phrase.
 """
 
-from __future__ import annotations
-
 import math
 import re
 import unicodedata

@@ -1,7 +1,5 @@
 """Every use of APScheduler's private names. Check this module against each new version."""
 
-from __future__ import annotations
-
 import os
 import threading
 import weakref

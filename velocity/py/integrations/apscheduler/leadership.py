@@ -1,7 +1,5 @@
 """Leadership: elects the scheduler that runs the jobs, and wakes it for the changes of others."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import os

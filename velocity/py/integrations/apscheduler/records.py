@@ -9,13 +9,11 @@
 | `writer` | The store and process of the latest write |
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import pickle
 from collections.abc import Iterable, Iterator
-from datetime import datetime, timezone, tzinfo
+from datetime import UTC, datetime, tzinfo
 from typing import Any
 
 import velocity
@@ -29,7 +27,7 @@ def seconds(moment: datetime | None) -> float | None:
 
 
 def zone_of(job: Any) -> tzinfo:
-    return job.next_run_time.tzinfo if job.next_run_time else timezone.utc
+    return job.next_run_time.tzinfo if job.next_run_time else UTC
 
 
 def pickled(job: Any) -> bytes:

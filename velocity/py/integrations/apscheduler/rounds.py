@@ -5,8 +5,6 @@ has rejected the run. Here one transaction stores that time and adds the run to 
 this leader or the next one submits it.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ The body of a run has the id of its `job`, the pickled job as `state`, and its `
 since 1970. Only a job without `coalesce` has several times.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 import weakref

@@ -1,11 +1,9 @@
 """JobStore: APScheduler's job store interface."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 from collections.abc import Iterable
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from functools import partial
 from typing import Any
 
@@ -108,7 +106,7 @@ class JobStore(BaseJobStore):  # type: ignore[misc]
     def get_next_run_time(self) -> datetime | None:
         """Return the earliest run time, or None if there is none or another scheduler leads."""
         due = (self._rounds or self._records).next_time()
-        return None if due is None else datetime.fromtimestamp(due, timezone.utc)
+        return None if due is None else datetime.fromtimestamp(due, UTC)
 
     def lookup_job(self, job_id: str) -> Any:
         """Return a job, or None if it does not exist."""
@@ -165,7 +163,7 @@ def _checked_lease(lease: float | str) -> float:
     """Accept a string, as it comes from a configuration file."""
     try:
         number = float(lease)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         number = math.nan
     if not LEASE_MIN <= number <= LEASE_MAX:
         raise velocity.ConfigError(

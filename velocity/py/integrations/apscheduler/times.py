@@ -1,7 +1,5 @@
 """The run times of a job that is due, and of one that replaces a stored job."""
 
-from __future__ import annotations
-
 import copy
 import pickle
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Scheduler: lets several `celery beat` processes share one schedule."""
 
-from __future__ import annotations
-
 import contextlib
 from datetime import datetime
 from functools import cached_property

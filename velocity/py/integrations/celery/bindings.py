@@ -1,7 +1,5 @@
 """Bindings: routes the messages of an exchange to queues, by documents that all processes share."""
 
-from __future__ import annotations
-
 import json
 import re
 import threading

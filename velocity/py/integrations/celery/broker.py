@@ -1,7 +1,5 @@
 """Broker: the database, the settings and the declared queues of one kombu connection."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Channel: kombu's AMQP-like operations, on one job queue."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Callable
 from functools import partial

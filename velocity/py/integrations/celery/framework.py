@@ -1,7 +1,5 @@
 """All uses of the private names of Celery and kombu. Check them for each new release of either."""
 
-from __future__ import annotations
-
 import copy
 import signal
 from abc import ABC, abstractmethod

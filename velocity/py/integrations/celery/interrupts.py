@@ -1,7 +1,5 @@
 """Keeps a forwarded copy of Ctrl-C from turning a worker's warm shutdown into a cold one."""
 
-from __future__ import annotations
-
 import signal
 import threading
 from typing import Any

@@ -3,12 +3,10 @@
 The body of a job is a pair: the message's headers and properties in kombu's JSON, and its payload.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Mapping
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 from typing import Any
 
 from kombu.utils.json import dumps, loads
@@ -50,13 +48,13 @@ def job_of(message: Message, queue_ttl: float | None) -> dict[str, Any]:
 
 def is_early(headers: Mapping[str, Any]) -> bool:
     """Return whether a task waits in its worker, with Celery's default time zone."""
-    return (_eta(headers, timezone.utc) or 0) > time.time()
+    return (_eta(headers, UTC) or 0) > time.time()
 
 
 def _eta(headers: Mapping[str, Any], default_zone: timezone) -> float | None:
     try:
         eta = datetime.fromisoformat(headers["eta"])
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return None
     if eta.utcoffset() is None:  # the worker's configuration determines the time zone
         eta = eta.replace(tzinfo=default_zone)

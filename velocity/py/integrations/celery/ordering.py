@@ -1,7 +1,5 @@
 """The order in which a consumer's queues are served, as kombu's `queue_order_strategy` names it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import velocity

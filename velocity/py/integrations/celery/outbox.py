@@ -1,7 +1,5 @@
 """Outbox: collects the messages that Celery publishes, so that a transaction can enqueue them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

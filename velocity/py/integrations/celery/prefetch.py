@@ -5,8 +5,6 @@ each crash after a message's first halves the number of messages that it may be 
 attempt runs alone, and only the claim of that attempt has a limit that can make the message dead.
 """
 
-from __future__ import annotations
-
 import math
 from collections import deque
 from collections.abc import Callable, Collection

@@ -1,7 +1,5 @@
 """ResultBackend: Celery's result backend."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable, Iterable, Iterator

@@ -5,8 +5,6 @@ So expired revocations are kept too, up to the number that a worker keeps in mem
 stamp expires at once, because Celery lets a program reuse the stamp after a restart of its workers.
 """
 
-from __future__ import annotations
-
 import hashlib
 import time
 from collections.abc import Iterable, Mapping

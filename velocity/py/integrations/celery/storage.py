@@ -1,7 +1,5 @@
 """The collections that Celery's data is stored in, and the URLs of their database."""
 
-from __future__ import annotations
-
 import re
 
 import velocity

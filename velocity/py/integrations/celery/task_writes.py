@@ -7,8 +7,6 @@ acknowledgement of its message. A task that is acknowledged early can only wait 
 No `MemoryLimitError` may reach Celery, whose worker exits after any `MemoryError`.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable
 from functools import partial
@@ -148,7 +146,7 @@ def _unacknowledged(db: velocity.VelocityDB, task: Any) -> velocity.Job | None:
     lease = task.app.conf.broker_transport_options.get("lease", LEASE)
     try:
         job = db.queue(MESSAGES, lease=lease, create=False).job(receipt)
-    except (velocity.NotFoundError, velocity.PermissionDeniedError, velocity.QueryError):
+    except velocity.NotFoundError, velocity.PermissionDeniedError, velocity.QueryError:
         return None  # it came from another broker
     return None if job.lost else job
 

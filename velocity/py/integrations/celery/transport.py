@@ -1,7 +1,5 @@
 """Transport: the kombu transport."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from kombu.transport import virtual

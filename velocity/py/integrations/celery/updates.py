@@ -1,7 +1,5 @@
 """Follows the documents of results with a change stream."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Callable, Collection, Generator, Iterator
@@ -16,7 +14,7 @@ def updates(
     interval: float,
     end: float,
     retried: Callable[[Callable[[], Any]], Any],
-) -> Generator[velocity.Document | None, None, None]:
+) -> Generator[velocity.Document | None]:
     """Yield the current document of each key, and then each change.
 
     None is yielded before the first wait, and after every `interval` seconds. The caller removes

@@ -1,7 +1,5 @@
 """Runs one claimed task, and stores its outcome."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import os

@@ -1,7 +1,5 @@
 """TaskBackend: Django's tasks on a job queue."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any

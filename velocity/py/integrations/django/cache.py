@@ -4,8 +4,6 @@ An entry has the fields `value`, which is an integer or a pickle, and `written`,
 sweep orders the entries. The database expires them.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import pickle
@@ -205,7 +203,7 @@ def _integer_option(params: Mapping[str, Any], name: str, default: int) -> int:
     """Read an option by the rules of `BaseCache`, which keeps its value private."""
     try:
         return int(params.get(name.lower(), params.get("OPTIONS", {}).get(name, default)))
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return default
 
 

@@ -1,7 +1,5 @@
 """The management command that runs tasks."""
 
-from __future__ import annotations
-
 import math
 from argparse import ArgumentParser
 from typing import Any

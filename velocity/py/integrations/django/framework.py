@@ -3,8 +3,6 @@
 No other module uses their private or undocumented names.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 from importlib import import_module
 from importlib.util import find_spec

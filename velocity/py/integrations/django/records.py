@@ -5,10 +5,8 @@ starts. The job's result is the outcome: a return value or an error. Arguments a
 JSON strings, because JSON has values that a document cannot hold, such as integers above 64 bits.
 """
 
-from __future__ import annotations
-
 import json
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from traceback import format_exception
 from typing import Any
 
@@ -29,19 +27,19 @@ def new_body(task: Any, args: Any, kwargs: Any) -> Record:
         "task": task.module_path,
         "arguments": json.dumps(normalize_json([args, kwargs])),
         "run_after": task.run_after and task.run_after.isoformat(),
-        "enqueued_at": datetime.now(timezone.utc),
+        "enqueued_at": datetime.now(UTC),
         "runs": [],
     }
 
 
 def with_run(job: velocity.Job, worker_id: str) -> Record:
     """Return the job's body with an attempt that starts now."""
-    run = {"worker": worker_id, "attempt": job.attempts, "started_at": datetime.now(timezone.utc)}
+    run = {"worker": worker_id, "attempt": job.attempts, "started_at": datetime.now(UTC)}
     return {**job.body, "runs": [*job.body["runs"], run]}
 
 
 def success(value: Any) -> Record:
-    return {"finished_at": datetime.now(timezone.utc), "value": json.dumps(normalize_json(value))}
+    return {"finished_at": datetime.now(UTC), "value": json.dumps(normalize_json(value))}
 
 
 def failure(error: BaseException) -> Record:
@@ -52,7 +50,7 @@ def failure(error: BaseException) -> Record:
         "exception_class_path": f"{kind.__module__}.{kind.__qualname__}",
         "traceback": text.encode(errors="backslashreplace").decode(),  # without lone surrogates
     }
-    return {"finished_at": datetime.now(timezone.utc), "error": described}
+    return {"finished_at": datetime.now(UTC), "error": described}
 
 
 def task_of(job: velocity.Job | velocity.JobInfo, alias: str) -> Any:

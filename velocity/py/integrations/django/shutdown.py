@@ -1,7 +1,5 @@
 """Shutdown: turns SIGTERM and SIGINT into a request to stop after the current task."""
 
-from __future__ import annotations
-
 import contextlib
 import selectors
 import signal

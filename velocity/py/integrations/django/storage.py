@@ -1,7 +1,5 @@
 """Checks the settings of the tasks backend and the cache."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -1,11 +1,9 @@
 """VelocityHuey: a Huey in which every step from one task to the next is atomic."""
 
-from __future__ import annotations
-
 import contextlib
 import copy
 from collections.abc import Callable, Iterator
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Any
 
@@ -95,7 +93,7 @@ class VelocityHuey(framework.HookedHuey):
         framework.emit(self, signals.SIGNAL_SCHEDULED, task)
 
     def _epoch(self, moment: datetime) -> float:
-        return (moment.replace(tzinfo=timezone.utc) if self.utc else moment).timestamp()
+        return (moment.replace(tzinfo=UTC) if self.utc else moment).timestamp()
 
     def read_schedule(self, timestamp: datetime | None = None) -> Any:
         """Remove and return the tasks that are due at `timestamp`.

@@ -4,8 +4,6 @@ Huey acknowledges a task that raises an exception, or retries it as a new job. T
 effects that were not committed, and the second would repeat those that were.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from typing import Any

@@ -1,7 +1,5 @@
 """Every use of Huey's private names. Check this module against each new version."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import datetime
 from functools import partial

@@ -1,7 +1,5 @@
 """LeasedLock: Huey's task lock, on a lock that does not outlive its holder."""
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import threading

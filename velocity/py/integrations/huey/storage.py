@@ -1,7 +1,5 @@
 """VelocityStorage: Huey's storage interface, on a job queue and two collections."""
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import logging
@@ -10,9 +8,9 @@ import re
 import time
 from collections.abc import Callable, Iterable
 from contextvars import ContextVar
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from functools import cached_property, partial
-from typing import Any, TypeVar
+from typing import Any
 from weakref import WeakKeyDictionary
 
 from huey.constants import EmptyData
@@ -26,7 +24,6 @@ from velocity.py.integrations.huey.framework import HAS_TASK_LEASES
 from velocity.py.integrations.levels import strong_collection
 from velocity.py.integrations.writes import current_jobs, is_job_of, retry_while_held, store_result
 
-T = TypeVar("T")
 Key = str | bytes
 Receipt = velocity.Job | str  # the job of a reserved task, or the id of a dead job
 Write = Callable[[velocity.Transaction], object]
@@ -350,7 +347,7 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
         job = job_of(executing.get())
         return job if job is not None and is_job_of(self.queue, job) else None
 
-    def _idempotent(self, write: Callable[[], T]) -> T:
+    def _idempotent[T](self, write: Callable[[], T]) -> T:
         """Make a write that may be repeated. That of a task outlasts an outage."""
         if (job := self._running_job()) is None:
             return with_resends(write)
@@ -471,7 +468,7 @@ def _waiting(topic: str) -> dict[str, Any]:
 
 
 def _number(ts: datetime) -> float:
-    return ts.replace(tzinfo=ts.tzinfo or timezone.utc).timestamp()
+    return ts.replace(tzinfo=ts.tzinfo or UTC).timestamp()
 
 
 def _id(key: object) -> str:

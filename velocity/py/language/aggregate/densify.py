@@ -1,9 +1,7 @@
 """$densify: creates documents for the gaps in a sequence of values."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
-from datetime import date, timezone
+from datetime import UTC, date
 from decimal import Decimal
 from typing import Any
 
@@ -62,7 +60,7 @@ class _Steps:
             return calculate(location, EXACT.fma, self._step, number, start)
         if self._unit is None:
             return start + self._step * number
-        return shifted(location, start, self._unit, int(self._step) * number, timezone.utc)
+        return shifted(location, start, self._unit, int(self._step) * number, UTC)
 
 
 @stage("$densify", "{field, partitionByFields?, range: {step, unit?, bounds}}")

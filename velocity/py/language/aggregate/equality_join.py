@@ -1,10 +1,8 @@
 """The equality join of $lookup: index lookups for a few documents, a hash join for many."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from math import inf
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from velocity._core.limits import LongList, checked, held, release, size_of
 from velocity.py.language.aggregate.registry import Database
@@ -19,7 +17,6 @@ INDEX_LOOKUP_COST = 20  # one index lookup costs as much as scanning this many d
 KEY_BYTES = 180  # of a key in a hash table, in addition to its length
 BATCH_BYTES = 1 << 20  # of the join values at which a batch ends
 
-R = TypeVar("R")  # a row: a local document, possibly with more data
 
 Key = bytes
 _Values = dict[Key, Any] | None  # a row's keys, each with the value to look up; None matches all
@@ -77,7 +74,7 @@ class EqualityJoin:
         self._is_too_large = False
         self._all: _HashTable | _IdTable | None = None
 
-    def joined(self, rows: Iterable[R]) -> Iterator[tuple[R, Iterable[Fields]]]:
+    def joined[R](self, rows: Iterable[R]) -> Iterator[tuple[R, Iterable[Fields]]]:
         """Pair each row with its matches, which can be read once."""
         for batch in self._batches(rows):
             found = None if self._all else self._looked_up([values for _, values in batch])
@@ -99,7 +96,7 @@ class EqualityJoin:
         assert self._all is not None
         return self._all.matches(values)
 
-    def _batches(self, rows: Iterable[R]) -> Iterator[list[tuple[R, _Values]]]:
+    def _batches[R](self, rows: Iterable[R]) -> Iterator[list[tuple[R, _Values]]]:
         batch: list[tuple[R, _Values]] = []
         size, rows_max = 0, self._database.join_batch
         for row in checked(rows):

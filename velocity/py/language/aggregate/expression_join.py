@@ -4,8 +4,6 @@ They select the foreign documents on which the pipeline then runs, including its
 selection only has to contain every document for which the equalities hold.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import date
 from decimal import Decimal
@@ -38,7 +36,7 @@ class ExpressionKeys:
         try:
             values = [expression({}, row[1]) for expression in self._local]
             key = _key_of(values)
-        except (QueryError, SchemaError):
+        except QueryError, SchemaError:
             return None  # the pipeline raises it, if it evaluates that expression
         return {key: None if values[self._at] is MISSING else values[self._at]}
 

@@ -1,7 +1,5 @@
 """Projections of part of a list: $slice, $elemMatch and the positional `$`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

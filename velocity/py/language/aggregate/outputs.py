@@ -1,7 +1,5 @@
 """Stages that write their input to a collection: $out and $merge."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from datetime import date

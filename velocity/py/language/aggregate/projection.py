@@ -3,8 +3,6 @@
 A path through a list applies to every element that is a dict.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

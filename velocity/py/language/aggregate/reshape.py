@@ -1,7 +1,5 @@
 """Stages that reshape documents: $project, $set, $unset, $replaceWith, $redact and $unwind."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 

@@ -4,8 +4,6 @@
 reading calls nothing but the constructors in this module.
 """
 
-from __future__ import annotations
-
 import marshal
 from datetime import date, datetime
 from decimal import Decimal

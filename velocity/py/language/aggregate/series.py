@@ -3,19 +3,15 @@
 Each series lists one decade and repeats in the others. R40 omits 335, as in MongoDB.
 """
 
-from __future__ import annotations
-
 import math
 from decimal import Decimal
 from functools import lru_cache
-from typing import Any, TypeVar
+from typing import Any
 
 from velocity.py.language.decimal_math import calculate
 from velocity.py.language.expressions.values import fail
 from velocity.py.language.unknown_names import unknown_name
 from velocity.py.values.decimals import EXACT
-
-N = TypeVar("N", float, Decimal)
 
 _TABULATED = {
     "1-2-5": "10 20 50",
@@ -79,7 +75,7 @@ def _rounded_decimal(name: str, value: Decimal, up: bool) -> Decimal:
     return _next(near, value, up)
 
 
-def _next(near: list[N], value: N, up: bool) -> N:
+def _next[N: (float, Decimal)](near: list[N], value: N, up: bool) -> N:
     if up:
         return min(number for number in near if number > value)
     return max(number for number in near if number < value)

@@ -3,20 +3,16 @@
 SQLite keeps 2 MB of it in memory, and the rest in a temporary file without a name.
 """
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import chain
-from typing import Any, Generic, TypeVar, overload
+from typing import Any, overload
 
 from velocity._core.errors import NOTHING_CHANGED, StorageError
 from velocity._core.limits import check, checked, hold
 from velocity.py.language.aggregate.row_codec import RowCodec
 from velocity.py.platform.temporary import temporary_sqlite_name
-
-T = TypeVar("T")
 
 IN_MEMORY = ":memory:"
 CHECK_STEPS = 100_000  # of SQLite's virtual machine, between two checks of the call's limits
@@ -109,7 +105,7 @@ def _before_long_key(
         yield pair
 
 
-class SpilledRows(Sequence[T]):
+class SpilledRows[T](Sequence[T]):
     """Rows by their positions, which must not be negative."""
 
     def __init__(self, rows: Iterable[T]) -> None:
@@ -132,7 +128,7 @@ class SpilledRows(Sequence[T]):
         return rows if isinstance(at, slice) else rows[0]
 
 
-class SpilledSort(Generic[T]):
+class SpilledSort[T]:
     """The first `limit` rows in the order of their keys. Equal keys keep their order."""
 
     def __init__(self, pairs: Iterable[tuple[bytes, T]], limit: int) -> None:

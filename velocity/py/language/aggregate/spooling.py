@@ -1,20 +1,15 @@
 """Holds and sorts the rows of a stage: in memory while they fit, and otherwise in a file."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterable, Sequence
 from itertools import chain, islice
 from math import inf
 from operator import itemgetter
-from typing import TypeVar
 
 from velocity._core.limits import LongList, checked, fill, size_of
 from velocity.py.language.expressions.sort import sorted_first
 from velocity.py.language.workspace import Workspace
 from velocity.py.values.sorting import in_order
-
-T = TypeVar("T")
 
 _ENTRY_BYTES = 140  # of a row in a sort, in addition to the row and its key
 _ROWS_SHARE = 0.75  # of the memory of a full sort; the rest is for the keys
@@ -23,7 +18,7 @@ _TRIM_SLACK = 16  # rows beyond twice the limit, so that a small one is not sort
 _key_of, _row_of, _size_of, _pair_of = itemgetter(0), itemgetter(1), itemgetter(2), itemgetter(0, 1)
 
 
-def spooled(rows: Iterable[T], workspace: Workspace) -> Sequence[T]:
+def spooled[T](rows: Iterable[T], workspace: Workspace) -> Sequence[T]:
     """Read all rows, so that they can be read again."""
     kept: list[T] = LongList()
     rest = iter(rows)
@@ -34,7 +29,7 @@ def spooled(rows: Iterable[T], workspace: Workspace) -> Sequence[T]:
     return SpilledRows(chain(kept, rest))
 
 
-def sorted_rows(
+def sorted_rows[T](
     rows: Iterable[T], key: Callable[[T], bytes], limit: int | None, workspace: Workspace
 ) -> Iterable[T]:
     """Return the first `limit` rows (None: all) of a stable sort. They can be read repeatedly."""
@@ -49,13 +44,13 @@ def sorted_rows(
     return _spilled(((key(row), row) for row in chain(kept, rest)), sys.maxsize)
 
 
-def _spilled(pairs: Iterable[tuple[bytes, T]], wanted: int) -> Iterable[T]:
+def _spilled[T](pairs: Iterable[tuple[bytes, T]], wanted: int) -> Iterable[T]:
     from velocity.py.language.aggregate.spill import SpilledSort
 
     return SpilledSort(pairs, wanted)
 
 
-def _first_rows(
+def _first_rows[T](
     rows: Iterable[T], key: Callable[[T], bytes], wanted: int, memory: float
 ) -> Iterable[T]:
     entries: list[tuple[bytes, T, int]] = LongList()  # key, row and size
@@ -78,5 +73,5 @@ def _first_rows(
     return LongList(map(_row_of, checked(_lowest(entries, wanted))))
 
 
-def _lowest(entries: list[tuple[bytes, T, int]], wanted: int) -> list[tuple[bytes, T, int]]:
+def _lowest[T](entries: list[tuple[bytes, T, int]], wanted: int) -> list[tuple[bytes, T, int]]:
     return LongList(islice(in_order(entries, _key_of), wanted))

@@ -1,7 +1,5 @@
 """The window stages: $setWindowFields and $fill."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import groupby
 from operator import itemgetter

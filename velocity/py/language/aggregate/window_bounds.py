@@ -4,11 +4,9 @@ A window is a number of documents before and after the current one, or a range o
 its own.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from datetime import date, timezone
+from datetime import UTC, date
 from itertools import repeat
 from typing import Any
 
@@ -95,7 +93,7 @@ def _by_value(
     def position(bisect: Callable[[list[Any], Any], int], value: Any, bound: Any) -> int:
         if unit is None:
             moved = plus(context.location, value, bound)
-        elif (moved := shifted(context.location, value, unit, int(bound), timezone.utc)) is None:
+        elif (moved := shifted(context.location, value, unit, int(bound), UTC)) is None:
             return len(ordered) if bound > 0 else 0
         return bisect(ordered, comparable(moved))
 

@@ -1,7 +1,5 @@
 """Operators specific to $setWindowFields. Some take a window; the rest use the full partition."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import date, timedelta

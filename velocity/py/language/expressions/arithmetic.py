@@ -1,7 +1,5 @@
 """Arithmetic."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from datetime import date, datetime, timedelta
@@ -58,7 +56,7 @@ def widen_on_overflow(result: Any) -> Any:
 def shifted(location: str, moment: date, milliseconds: float) -> datetime:
     try:
         return as_datetime(moment) + timedelta(milliseconds=milliseconds)
-    except (OverflowError, ValueError):
+    except OverflowError, ValueError:
         fail(location, "the resulting datetime is outside the years 1 to 9999")
 
 

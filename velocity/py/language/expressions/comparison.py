@@ -1,7 +1,5 @@
 """Comparisons. They use the sort order across types, in which missing precedes `None`."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity.py.language.expressions.registry import operator

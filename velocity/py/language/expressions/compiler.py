@@ -4,8 +4,6 @@
 lists contain expressions. Everything else is a literal.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime

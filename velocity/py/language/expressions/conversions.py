@@ -9,7 +9,7 @@ import math
 import re
 from binascii import unhexlify
 from collections.abc import Callable
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
@@ -27,7 +27,7 @@ from velocity.py.values.ordering import INT_MAX, INT_MIN
 if TYPE_CHECKING:
     from velocity.py.language.expressions.compiler import Compiler
 
-EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _NAIVE_EPOCH = datetime(1970, 1, 1)
 _INT32 = range(-(1 << 31), 1 << 31)
 _INT64 = range(INT_MIN, INT_MAX + 1)
@@ -53,7 +53,7 @@ def time_text(value: date) -> str:
         return value.isoformat()
     if is_naive(value):
         return value.isoformat(timespec="milliseconds")
-    moment = value.astimezone(timezone.utc)
+    moment = value.astimezone(UTC)
     return f"{moment:%Y-%m-%dT%H:%M:%S}.{moment.microsecond // 1000:03}Z".rjust(24, "0")
 
 
@@ -145,7 +145,7 @@ def _to_time(location: str, value: Any) -> date:
         _fail_conversion(location, value, "a datetime")
     try:
         return EPOCH + timedelta(milliseconds=int(value))
-    except (OverflowError, ValueError):
+    except OverflowError, ValueError:
         fail(
             location,
             f"cannot convert {value} milliseconds since 1970 to a datetime in the years 1 to 9999",

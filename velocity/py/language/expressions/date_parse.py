@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from datetime import datetime, timedelta, timezone, tzinfo
+from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
@@ -120,9 +120,7 @@ def _month(name: str) -> int:
     return next(at for at, known in enumerate(MONTHS, 1) if known[:3] == name[:3].capitalize())
 
 
-def parse_time(
-    location: str, text: str, zone: tzinfo = timezone.utc, format: str | None = None
-) -> datetime:
+def parse_time(location: str, text: str, zone: tzinfo = UTC, format: str | None = None) -> datetime:
     """Parse a datetime. `zone` applies if the string has no time zone."""
     if format is None:
         match = next(filter(None, (pattern.fullmatch(text) for pattern in _patterns())), None)
@@ -149,7 +147,7 @@ def parse_time(
         )
     except (ValueError, OverflowError) as error:
         fail(location, f"cannot parse {text!r:.80} as a datetime: {error}")
-    if named is not None and zone is not timezone.utc:
+    if named is not None and zone is not UTC:
         fail(location, f"timezone cannot be given, because {text!r:.80} includes a time zone")
     return instant_of(location, clock, named or zone)
 

@@ -12,7 +12,7 @@ from velocity.py.language.expressions.date_text import week_of
 from velocity.py.language.expressions.lists import checked_integer
 from velocity.py.language.expressions.registry import Expression, Scope, form, operator
 from velocity.py.language.expressions.time_zones import (
-    UTC,
+    DEFAULT_ZONE,
     instant_of,
     moment_in,
     zone_for,
@@ -23,7 +23,7 @@ from velocity.py.language.expressions.values import MISSING, Fields, fail, is_nu
 if TYPE_CHECKING:
     from velocity.py.language.expressions.compiler import Compiler
 
-_UTC = zone_of("", UTC)
+_UTC = zone_of("", DEFAULT_ZONE)
 _DAYS_IN_400_YEARS = 146_097
 _PART_MAX = 1 << 15  # $dateFromParts rejects parts of this magnitude
 
@@ -99,7 +99,7 @@ def date_from_parts(
     minute: Any = 0,
     second: Any = 0,
     millisecond: Any = 0,
-    timezone: Any = UTC,
+    timezone: Any = DEFAULT_ZONE,
     isoWeekYear: Any = MISSING,
     isoWeek: Any = 1,
     isoDayOfWeek: Any = 1,

@@ -1,14 +1,12 @@
 """Date formatting."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from datetime import datetime, timedelta
 from typing import Any
 
 from velocity.py.language.expressions.registry import operator
-from velocity.py.language.expressions.time_zones import UTC, moment_in, zone_for, zone_of
+from velocity.py.language.expressions.time_zones import DEFAULT_ZONE, moment_in, zone_for, zone_of
 from velocity.py.language.expressions.values import fail, is_nullish, kind_of
 from velocity.py.values.native import is_naive
 
@@ -70,7 +68,7 @@ def date_to_string(
     if format is ... and is_naive(date):
         format = FORMAT if isinstance(date, datetime) else "%Y-%m-%d"
     elif format is ...:
-        format = f"{FORMAT}Z" if moment.tzinfo == zone_of(location, UTC) else FORMAT
+        format = f"{FORMAT}Z" if moment.tzinfo == zone_of(location, DEFAULT_ZONE) else FORMAT
     if not isinstance(format, str):
         fail(location, f"format must be a string, got {kind_of(format)}")
 

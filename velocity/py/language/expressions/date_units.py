@@ -2,11 +2,9 @@
 millisecond`.
 """
 
-from __future__ import annotations
-
 from calendar import monthrange
+from datetime import UTC, datetime, timedelta, tzinfo
 from datetime import date as Date
-from datetime import datetime, timedelta, timezone, tzinfo
 from typing import Any
 
 from velocity.py.language.expressions.arithmetic import check_same_class
@@ -71,7 +69,7 @@ def _start(location: str, unit: str, number: int, weekday: int) -> datetime:
             return datetime(year, month + 1, 1)
         days = number if unit == "day" else number * 7 + 1 + weekday
         return datetime.combine(Date.fromordinal(days), datetime.min.time())
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         fail(location, "the resulting datetime is outside the years 1 to 9999")
 
 
@@ -116,7 +114,7 @@ def _like(input: Date, unit: str, result: datetime) -> Date:
 
 
 def _utc(moment: datetime) -> datetime:
-    return moment.astimezone(timezone.utc)
+    return moment.astimezone(UTC)
 
 
 def difference(
@@ -173,7 +171,7 @@ def shifted(location: str, moment: Any, unit: str, amount: int, zone: tzinfo) ->
         year, month = divmod(clock.year * 12 + clock.month - 1 + _MONTHS[unit] * amount, 12)
         day = min(clock.day, monthrange(year, month + 1)[1])
         return instant_of(location, clock.replace(year, month + 1, day), zone, fold)
-    except (OverflowError, ValueError):
+    except OverflowError, ValueError:
         return None
 
 

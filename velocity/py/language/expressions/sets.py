@@ -1,7 +1,5 @@
 """Sets. These operators take lists and ignore duplicates and order."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity._core.limits import checked

@@ -1,13 +1,11 @@
 """Sorting of documents, or of objects in a list, by the values at paths."""
 
-from __future__ import annotations
-
 import heapq
 import sys
 from collections.abc import Callable, Iterable
 from itertools import chain, islice, repeat
 from operator import itemgetter
-from typing import Any, TypeVar
+from typing import Any
 
 from velocity._core.document import EMPTY_LIST_KEY
 from velocity._core.limits import Growth, LongList, check, held, is_bounded
@@ -21,8 +19,6 @@ from velocity.py.language.expressions.values import (
 )
 from velocity.py.values.ordering import as_integer, is_integer, order_key
 from velocity.py.values.sorting import BLOCK, in_order
-
-T = TypeVar("T")
 
 _EMPTY_LIST_KEYS = EMPTY_LIST_KEY, bytes(255 - byte for byte in EMPTY_LIST_KEY)  # by `descending`
 
@@ -60,7 +56,7 @@ class Sort:
         return sorted_first(documents, self.key, limit)
 
 
-def sorted_first(items: Iterable[T], key: Callable[[T], bytes], limit: int | None) -> list[T]:
+def sorted_first[T](items: Iterable[T], key: Callable[[T], bytes], limit: int | None) -> list[T]:
     """Return the first `limit` items in the order of their keys, within the limits of the call."""
     key_of = key
     if is_bounded():
@@ -78,7 +74,7 @@ def sorted_first(items: Iterable[T], key: Callable[[T], bytes], limit: int | Non
     return in_order(items, key_of) if limit is None else _first(items, key_of, limit)
 
 
-def _first(items: Iterable[T], key: Callable[[T], bytes], limit: int) -> list[T]:
+def _first[T](items: Iterable[T], key: Callable[[T], bytes], limit: int) -> list[T]:
     """Like `heapq.nsmallest`, which would end with one long sort."""
     pairs, most = ((key(item), item) for item in items), min(limit, sys.maxsize)
     best: list[tuple[bytes, T]] = []

@@ -1,7 +1,5 @@
 """Accumulator states, which aggregate values that are added one at a time."""
 
-from __future__ import annotations
-
 from operator import itemgetter
 from typing import Any, Protocol
 

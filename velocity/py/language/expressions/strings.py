@@ -2,8 +2,6 @@
 bytes.
 """
 
-from __future__ import annotations
-
 import math
 from datetime import date
 from decimal import Decimal

@@ -1,9 +1,7 @@
 """Time zones: UTC offsets and IANA names."""
 
-from __future__ import annotations
-
 import re
-from datetime import date, datetime, timedelta, timezone, tzinfo
+from datetime import UTC, date, datetime, timedelta, timezone, tzinfo
 from functools import lru_cache
 from typing import Any
 from zoneinfo import ZoneInfo
@@ -12,7 +10,7 @@ from velocity._core.interrupts import reraise_interrupt
 from velocity.py.language.expressions.values import fail, kind_of
 from velocity.py.values.native import as_datetime, is_naive
 
-UTC = "UTC"
+DEFAULT_ZONE = "UTC"
 _OFFSET = re.compile(r"([+-])(\d\d):?(\d\d)?")
 _LETTERS = "YXWVUTSRQPONZABCDEFGHIKLM"  # military zones from -12 to 12 hours
 _HOURS = {
@@ -41,8 +39,8 @@ def abbreviated_zone(text: str) -> timezone | None:
 
 @lru_cache(maxsize=64)
 def _named(name: str) -> tzinfo | None:
-    if name == UTC:
-        return timezone.utc
+    if name == DEFAULT_ZONE:
+        return UTC
     try:
         return offset_of(name) or ZoneInfo(name)
     except (ValueError, OSError, KeyError) as error:
@@ -65,7 +63,7 @@ def zone_of(location: str, name: Any) -> tzinfo:
 def zone_for(location: str, name: Any, value: Any) -> tzinfo:
     """Return the time zone in which an operator reads a value. `name` is ... if none is given."""
     if name is ...:
-        return timezone.utc
+        return UTC
     if is_naive(value):
         fail(location, "timezone cannot be used with a date or a naive datetime")
     return zone_of(location, name)
@@ -73,10 +71,10 @@ def zone_for(location: str, name: Any, value: Any) -> tzinfo:
 
 def moment_in(location: str, value: Any, zone: tzinfo) -> datetime:
     """Convert a datetime to a time zone. Dates and naive datetimes are computed as if in UTC."""
-    if not isinstance(value, datetime) or (value.tzinfo is not timezone.utc and is_naive(value)):
+    if not isinstance(value, datetime) or (value.tzinfo is not UTC and is_naive(value)):
         if not isinstance(value, date):
             fail(location, f"expected a datetime, got {kind_of(value)}")
-        return as_datetime(value).replace(tzinfo=timezone.utc)
+        return as_datetime(value).replace(tzinfo=UTC)
     try:
         return value.astimezone(zone)
     except OverflowError:
@@ -86,9 +84,9 @@ def moment_in(location: str, value: Any, zone: tzinfo) -> datetime:
 def instant_of(location: str, clock: datetime, zone: tzinfo, fold: int = 0) -> datetime:
     """Convert a wall-clock time in a zone to UTC. If it is ambiguous, fold=1 picks the later."""
     try:
-        first = clock.replace(tzinfo=zone, fold=0).astimezone(timezone.utc)
+        first = clock.replace(tzinfo=zone, fold=0).astimezone(UTC)
         if not fold:
             return first
-        return max(first, clock.replace(tzinfo=zone, fold=1).astimezone(timezone.utc))
+        return max(first, clock.replace(tzinfo=zone, fold=1).astimezone(UTC))
     except OverflowError:
         fail(location, "the resulting datetime is outside the years 1 to 9999")

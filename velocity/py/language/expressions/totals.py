@@ -4,8 +4,6 @@ Sums of ints are exact. Sums of floats are compensated with a second double (Knu
 that document order does not matter. accumulator.h has the same algorithm and identical results.
 """
 
-from __future__ import annotations
-
 import math
 from decimal import Decimal
 from typing import Any

@@ -1,7 +1,5 @@
 """Trigonometry. Angles are in radians."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from typing import Any

@@ -4,8 +4,6 @@ In a pipeline, a document is a dict with the id in "_id". Documents are immutabl
 changes one copies the dicts along the changed path.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, NoReturn
 

@@ -1,13 +1,11 @@
 """Compiles date parts and $dateTrunc. Options must be constants, and the zone a fixed offset."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import timedelta
 from typing import Any
 
 from velocity.py.language.expressions.date_units import WEEKDAYS
-from velocity.py.language.expressions.time_zones import UTC, offset_of
+from velocity.py.language.expressions.time_zones import DEFAULT_ZONE, offset_of
 from velocity.py.language.native.program import Op, UnsupportedError
 
 # In the order of the core's date_part.
@@ -36,7 +34,7 @@ def step_of(name: str, argument: Any) -> tuple[Op, Any, int, int, bytes]:
         raise UnsupportedError
     if not isinstance(argument, Mapping) or "date" not in argument:
         argument = {"date": argument[0] if isinstance(argument, (list, tuple)) else argument}
-    date, east = argument["date"], _offset(argument.get("timezone", UTC))
+    date, east = argument["date"], _offset(argument.get("timezone", DEFAULT_ZONE))
     if name != "$dateTrunc":
         return Op.DATE_PART, date, _PARTS.index(name), east, _naive(argument, _DAY)
     unit, size = argument["unit"], argument.get("binSize", 1)
@@ -60,7 +58,7 @@ def _naive(argument: Mapping[str, Any], unit: int) -> bytes:
 
 def _offset(name: Any) -> int:
     """Return the microseconds east of UTC."""
-    zone = offset_of("+00" if name == UTC else name) if type(name) is str else None
+    zone = offset_of("+00" if name == DEFAULT_ZONE else name) if type(name) is str else None
     if zone is None:
         raise UnsupportedError
     return zone.utcoffset(None) // timedelta(microseconds=1)

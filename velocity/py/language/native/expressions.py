@@ -1,7 +1,5 @@
 """Compiles expressions into steps."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from datetime import date, datetime, timezone
 from functools import reduce
@@ -169,6 +167,6 @@ def condition_program(spec: Any, now: datetime) -> Callable[[], bytes | None]:
 
     try:
         ending = program.ending([Expressions(program, read, now).compile(spec)])
-    except (UnsupportedError, RecursionError):
+    except UnsupportedError, RecursionError:
         return lambda: None
     return code

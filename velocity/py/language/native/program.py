@@ -1,7 +1,5 @@
 """Builds the code of a program, as specified in _core/eval/program.h."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from enum import IntEnum
 from struct import Struct, pack
@@ -50,7 +48,7 @@ def _encode_other(value: Any) -> bytes:
 def _field(name: str, value: Any) -> bytes:
     try:
         return message_encode({name: value}, _encode_other, SIZE_MAX, False)[1:]
-    except (SchemaError, UnicodeEncodeError):
+    except SchemaError, UnicodeEncodeError:
         raise UnsupportedError from None
 
 

@@ -4,8 +4,6 @@ No intermediate document is built. A stage only changes the registers that paths
 and multiplies rows. The program ends in a group, or else in the values of output documents.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Any, NamedTuple
@@ -116,7 +114,7 @@ def _group_program(stages: Sequence[Stage], now: datetime, by_id: bool) -> Nativ
         if isinstance(stage, (Group, SortByCount, Count)):
             try:
                 return _Compiler(now, True, STEPS_MAX).grouped(stages[: at + 1], by_id)
-            except (UnsupportedError, RecursionError):
+            except UnsupportedError, RecursionError:
                 break
         if not isinstance(stage, (Match, Reshape, Unwind, Lookup)):
             break
@@ -140,7 +138,7 @@ def _reshaping_program(stages: Sequence[Stage], now: datetime, joins: int) -> Na
         compiler = _Compiler(now, False, joins)
         try:
             return compiler.reshaped(stages)
-        except (UnsupportedError, RecursionError):
+        except UnsupportedError, RecursionError:
             stages = stages[: min(compiler.compiled, len(stages) - 1)]
     return None
 

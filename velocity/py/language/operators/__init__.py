@@ -4,8 +4,6 @@ An Update is validated once, when it is parsed, and can then be applied to any n
 A QueryError reports the operator, the path and the reason.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from datetime import datetime
 from typing import Any, NamedTuple

@@ -4,8 +4,6 @@ Each operator has two functions. One parses the argument, once per update. The o
 result to the fields, in place.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Finds the list element that a filter matched: the position that `$` in a path refers to."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -3,8 +3,6 @@
 A numeric component indexes a list. Nothing here copies: the caller must own the fields.
 """
 
-from __future__ import annotations
-
 import re
 from itertools import pairwise
 from typing import Any

@@ -4,8 +4,6 @@
 whose element matches the filter of that name in `array_filters`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Observes the commands that the driver sends, which its errors do not reveal."""
 
-from __future__ import annotations
-
 import threading
 import time
 from typing import NamedTuple

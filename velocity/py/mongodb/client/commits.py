@@ -5,8 +5,6 @@ does that for the first reply of a cursor, but later replies can have the old do
 reads all results of a pipeline or a count from later replies.
 """
 
-from __future__ import annotations
-
 import time
 
 from bson import Timestamp

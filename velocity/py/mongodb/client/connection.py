@@ -4,8 +4,6 @@ Connecting checks that the deployment is suitable. A denied call names the missi
 MongoDB's own message quotes the command.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import sys

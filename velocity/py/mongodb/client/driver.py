@@ -7,8 +7,6 @@ Likewise, a primary that has the vote of an arbiter waits for ever for a majorit
 So the thread also kills an overdue command that needs one, if replication has stopped.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 import time

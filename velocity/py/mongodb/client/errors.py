@@ -1,7 +1,5 @@
 """Translates the driver's errors."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any

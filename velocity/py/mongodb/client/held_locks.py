@@ -3,8 +3,6 @@
 The application's code can run under one. If it writes, it must not wait for its own thread.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 from typing import Protocol

@@ -4,8 +4,6 @@ The driver's snapshot sessions do that too, but threads cannot share one, and it
 time.
 """
 
-from __future__ import annotations
-
 from contextvars import ContextVar
 from typing import Any
 

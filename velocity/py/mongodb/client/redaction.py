@@ -4,8 +4,6 @@ A reply can quote the command, a stored document, an index key or the operand of
 any form. So the server's text is kept only for the codes that are known to describe servers.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Container, Mapping
 from typing import Any

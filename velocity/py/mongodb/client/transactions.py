@@ -1,14 +1,11 @@
 """Runs a function in a MongoDB transaction, and repeats it while it conflicts."""
 
-from __future__ import annotations
-
 import math
 import random
 import time
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import TypeVar
 
 import pymongo
 from pymongo.client_session import ClientSession
@@ -24,8 +21,6 @@ from velocity.py.mongodb.client.errors import (
     AbortedError,
 )
 from velocity.py.mongodb.client.held_locks import held_locks
-
-T = TypeVar("T")
 
 # Times in seconds.
 BACKOFF_FIRST, BACKOFF_MAX = 0.002, 0.1
@@ -59,7 +54,7 @@ def run(
         return _repeat(partial(_attempt, connection, own, work, read_concern, True), seconds)
 
 
-def read(connection: Connection, read: Callable[[ClientSession], T]) -> T:
+def read[T](connection: Connection, read: Callable[[ClientSession], T]) -> T:
     """Return the result of a linearizable read of one shard.
 
     The commit makes the primary log a no-op, flush its journal and wait for a majority.

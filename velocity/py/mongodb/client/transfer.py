@@ -1,15 +1,11 @@
 """Counts the documents that the running call receives, and collects the reasons for them."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextvars import ContextVar
-from typing import Any, TypeVar
+from typing import Any
 
 import bson
-
-T = TypeVar("T")
 
 _SAMPLED_MIN = 8  # documents of a reply whose size is estimated before a cause is known
 
@@ -29,7 +25,7 @@ class Transfer:
         self.remedies: dict[str, str] = {}
         self.is_unfiltered = False
 
-    def measure(self, run: Callable[[], T]) -> T:
+    def measure[T](self, run: Callable[[], T]) -> T:
         token, began = _current.set(self), time.monotonic()
         try:
             return run()

@@ -4,8 +4,6 @@ The driver's own parser only warns about an unknown option or an invalid value, 
 it. In a malformed URL any part may belong to a password, so errors do not quote it.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from typing import Any

@@ -5,8 +5,6 @@ An entry's `state` goes from "creating" through "live" and "dropping" to "droppe
 clients can finish the work of one that died.
 """
 
-from __future__ import annotations
-
 import time
 from contextlib import nullcontext, suppress
 from dataclasses import replace
@@ -254,7 +252,7 @@ class Catalog:
             ddl.create_indexes(connection, stored_name, definition.indexes)
             if definition.key_tokens:
                 ddl.create_keys(connection, definition)
-        except (ConfigError, PermissionDeniedError):
+        except ConfigError, PermissionDeniedError:
             with suppress(VelocityError):  # left to `sweep`
                 self._remove(definition.number, stored_name)
             raise

@@ -1,7 +1,5 @@
 """Creates, alters and drops the MongoDB collections that store one of ours."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable, Iterable

@@ -1,7 +1,5 @@
 """Definition: a collection's entry in the catalog."""
 
-from __future__ import annotations
-
 import re
 import secrets
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The fields on which the entries of an index depend."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from itertools import takewhile
 from typing import Any

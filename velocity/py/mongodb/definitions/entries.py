@@ -1,7 +1,5 @@
 """The format of the catalog's entries."""
 
-from __future__ import annotations
-
 import time
 
 from velocity._core.errors import CorruptionError

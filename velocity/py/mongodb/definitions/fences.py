@@ -6,8 +6,6 @@ index* instead: a geospatial index on the generation, for only the documents of 
 number is no location, so MongoDB rejects every document that the index would cover.
 """
 
-from __future__ import annotations
-
 import math
 
 from velocity._core.errors import PermissionDeniedError

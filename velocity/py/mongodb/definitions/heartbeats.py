@@ -1,7 +1,5 @@
 """Renews a time in a catalog entry, so that other clients do not take over a long step."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Iterator

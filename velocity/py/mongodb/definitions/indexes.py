@@ -1,7 +1,5 @@
 """Translates our indexes to MongoDB's."""
 
-from __future__ import annotations
-
 import hashlib
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The leases in the catalog. They are outside the metadata, so a renewal repeats no write."""
 
-from __future__ import annotations
-
 from velocity._core.errors import collection_dropped_error
 from velocity.py.external.leases import State
 from velocity.py.mongodb.client.connection import Connection, StoredCollection

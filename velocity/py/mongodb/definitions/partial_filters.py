@@ -3,8 +3,6 @@
 The result is normalized, because MongoDB rejects a second index with an equivalent filter.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 from datetime import date

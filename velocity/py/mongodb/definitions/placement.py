@@ -7,8 +7,6 @@ collection is sharded by id, with all ids in a zone that has only that shard.
 run in a cluster. With a constant shard key, 7.0 would reject upserts by id.
 """
 
-from __future__ import annotations
-
 import random
 import re
 import time

@@ -4,10 +4,8 @@ An index on "a.0" rejects {"a": [{"0": 1}]}, where the number is both a position
 document is valid, so queries do without the index until it is gone and `create_index` is repeated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from pymongo.errors import PyMongoError
 
@@ -19,8 +17,6 @@ from velocity.py.mongodb.definitions import ddl
 from velocity.py.mongodb.definitions.definition import Definition
 from velocity.py.mongodb.layout import has_position
 from velocity.py.records.index_info import IndexDefinition
-
-T = TypeVar("T")
 
 
 def create_indexes(
@@ -39,7 +35,7 @@ def create_indexes(
             _warn(definition, index)
 
 
-def giving_way(
+def giving_way[T](
     connection: Connection, write: Callable[[], T], written: Iterable[tuple[Definition, Any]]
 ) -> T:
     """Run a write that can be repeated. `written` has the fields of each of its documents."""

@@ -11,8 +11,6 @@ MongoDB cannot check documents and change a validator atomically. So a change se
 it has changed the validator, and only then sets `sealed` in the catalog.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from contextlib import AbstractContextManager

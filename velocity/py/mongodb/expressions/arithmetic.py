@@ -1,7 +1,5 @@
 """Arithmetic. Both engines follow IEEE 754, and differ in conversions and in overflow."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from functools import partial, reduce

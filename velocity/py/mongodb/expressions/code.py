@@ -1,7 +1,5 @@
 """Builds MongoDB's expressions."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity.py.mongodb.layout import Stored

@@ -3,8 +3,6 @@
 The guards are tested first instead. A document that fails one matches, and our engine decides.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any
@@ -27,7 +25,7 @@ def translate_condition(spec: Any, native_types: bool) -> tuple[Stored, bool]:
     try:
         code = translator.term(spec).code
         bson.encode({"": code})
-    except (UntranslatableError, UnicodeEncodeError):
+    except UntranslatableError, UnicodeEncodeError:
         return {}, False
     if translator.guards:
         branches = [{"case": op("not", each), "then": True} for each in translator.guards]

@@ -1,10 +1,8 @@
 """Date operators. MongoDB's take a BSON date, which is computed from a time's microseconds."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from functools import lru_cache
 from typing import Any
 
@@ -13,7 +11,7 @@ from bson import DatetimeMS, Timestamp
 from velocity._core.errors import QueryError
 from velocity.py.language.expressions.date_text import FORMAT
 from velocity.py.language.expressions.date_units import UNITS, WEEKDAYS
-from velocity.py.language.expressions.time_zones import UTC, zone_of
+from velocity.py.language.expressions.time_zones import DEFAULT_ZONE, zone_of
 from velocity.py.language.expressions.values import MISSING
 from velocity.py.mongodb.expressions.code import Code, has_type, is_below, is_null, op
 from velocity.py.mongodb.expressions.terms import (
@@ -47,11 +45,11 @@ def _count_of(moment: datetime) -> int:
 
 
 def _new_year(year: int) -> int:
-    return _count_of(datetime(year, 1, 1, tzinfo=timezone.utc))
+    return _count_of(datetime(year, 1, 1, tzinfo=UTC))
 
 
 _EPOCH = _new_year(1970)
-_ALL_YEARS = _new_year(1), _count_of(datetime.max.replace(tzinfo=timezone.utc))
+_ALL_YEARS = _new_year(1), _count_of(datetime.max.replace(tzinfo=UTC))
 _INNER_YEARS = _new_year(2), _new_year(9999)
 _ZONED_YEARS = _new_year(1973), _new_year(2100)  # databases of time zones differ for earlier ones
 
@@ -196,7 +194,7 @@ def _options(translator: Translator, argument: Mapping[str, Any]) -> Stored:
     """Return the options that are names. Our engine reports the invalid ones."""
     names = ("unit", "startOfWeek", "timezone")
     options = {name: translator.option(argument[name], str) for name in names if name in argument}
-    day, zone = options.get("startOfWeek", "sun").lower(), options.get("timezone", UTC)
+    day, zone = options.get("startOfWeek", "sun").lower(), options.get("timezone", DEFAULT_ZONE)
     is_day = any(day in (each, each[:3]) for each in WEEKDAYS)
     if options.get("unit", "day") not in UNITS or not is_day or not _TIME_ZONE.fullmatch(zone):
         raise UntranslatableError("this unit, weekday or time zone")
@@ -243,7 +241,7 @@ def _to_string(translator: Translator, name: str, argument: Any) -> Term:
     if "format" in argument:
         format = translator.option(argument["format"], str)
     else:  # the default depends on the time zone and on the class of the time
-        format, options = "" if options else f"{FORMAT}Z", {"timezone": UTC}
+        format, options = "" if options else f"{FORMAT}Z", {"timezone": DEFAULT_ZONE}
     if not _FORMAT.fullmatch(format):
         raise UntranslatableError("this format of $dateToString")
     date = _date(translator, _time(translator, argument["date"]), options)
@@ -258,7 +256,7 @@ def _trunc(translator: Translator, name: str, argument: Any) -> Term:
     if not 0 < size <= 1000:
         raise UntranslatableError("this binSize")
     if unit in _LENGTHS:
-        origin = datetime(2000, 1, 1, tzinfo=zone_of("", options.get("timezone", UTC)))
+        origin = datetime(2000, 1, 1, tzinfo=zone_of("", options.get("timezone", DEFAULT_ZONE)))
         length = _LENGTHS[unit] * size
         shift = -_count_of(origin) % length
         clock = translator.let(
@@ -268,7 +266,7 @@ def _trunc(translator: Translator, name: str, argument: Any) -> Term:
     else:
         date = _date(translator, time, options)
         clock = _microseconds({f"${name}": {"date": date, "binSize": size, **options}})
-        clock = _first_midnight(translator, clock, options.get("timezone", UTC))
+        clock = _first_midnight(translator, clock, options.get("timezone", DEFAULT_ZONE))
     if size > 1 or unit == "week":
         clock = _between(translator, clock, *_ALL_YEARS)
     return _like(translator, time, unit, clock)

@@ -1,7 +1,5 @@
 """List operators."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity.py.mongodb.expressions import totals

@@ -1,7 +1,5 @@
 """The operators that make a time from milliseconds, an ISO 8601 string or its parts."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity.py.mongodb.expressions.code import Code, has_type, is_null, member, op

@@ -1,7 +1,5 @@
 """All operators that can be translated."""
 
-from __future__ import annotations
-
 from velocity.py.mongodb.expressions import arithmetic, dates, lists, logic, new_dates, strings
 
 OPERATORS = (

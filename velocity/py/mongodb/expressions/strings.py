@@ -1,7 +1,5 @@
 """String operators. The engines format floats, decimals and times differently."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity.py.mongodb.expressions.code import Code, has_type, op

@@ -13,8 +13,6 @@ No expression can make a BSON timestamp. A computed time therefore has the type 
 bits are those of the timestamp. It never occurs inside a flat value.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 

@@ -8,8 +8,6 @@ MongoDB rounds each step of a sum of decimals. None has rounded if the largest p
 has fewer than 34 digits.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from velocity.py.mongodb.expressions.arithmetic import is_unrounded

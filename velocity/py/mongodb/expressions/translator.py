@@ -3,8 +3,6 @@
 A user's value is only ever the operand of `$literal`, names are escaped, and variables are renamed.
 """
 
-from __future__ import annotations
-
 import copy
 import itertools
 from collections.abc import Callable, Mapping, Sequence, Set
@@ -170,7 +168,7 @@ class Translator:
             code = {"$literal": encode_value(value, offsets)}
         except QueryTimeoutError:
             raise
-        except (KeyError, TypeError, VelocityError):
+        except KeyError, TypeError, VelocityError:
             raise UntranslatableError("one of the constants") from None
         return Term(code, shape, {"$literal": offsets} if any(offsets) else None, value)
 

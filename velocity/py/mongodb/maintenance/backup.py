@@ -4,8 +4,6 @@ The collections are read from a snapshot. If the server no longer has it, the sc
 current data, and the changes since the snapshot are replayed afterwards (replay.py).
 """
 
-from __future__ import annotations
-
 import hashlib
 import math
 import os
@@ -126,7 +124,7 @@ class _Backup:
                         self._has_snapshot = False
             except NotFoundError:
                 return
-            except (RejectedError, UnavailableError):
+            except RejectedError, UnavailableError:
                 if last == after:
                     raise
 

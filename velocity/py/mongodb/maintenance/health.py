@@ -1,7 +1,5 @@
 """The health checks of a MongoDB database. Each has a time limit, and none raises an error."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 

@@ -5,8 +5,6 @@ split a transaction. The later parts of such a transaction are therefore include
 nothing after the cut, because their documents were locked before any part was logged.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple

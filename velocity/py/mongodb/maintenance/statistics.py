@@ -1,7 +1,5 @@
 """The figures of `stats`, from the server's metadata and from counts of bounded cost."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from contextlib import suppress

@@ -4,8 +4,6 @@ Releases up to 0.3.0 change a validator without sealing documents, and any chang
 interrupted. In both cases, the entry's `sealed` is below the generation that it requires.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Iterator

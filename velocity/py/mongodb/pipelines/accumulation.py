@@ -7,8 +7,6 @@ rows, they are first grouped by the key and the value, and a second $group combi
 Lists cannot be combined in linear time, so beside one, a set is a list without its duplicates.
 """
 
-from __future__ import annotations
-
 from velocity.py.language.expressions.values import MISSING
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb.expressions.code import (

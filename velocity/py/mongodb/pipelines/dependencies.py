@@ -1,7 +1,5 @@
 """Finds what stages need of their input: which top-level fields, and whether its order."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 

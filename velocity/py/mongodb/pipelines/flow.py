@@ -4,8 +4,6 @@ A row has the layout of a stored document. Its `_v` holds the zones of its field
 keys of the order in which our engine would produce it. Rows are sorted only where that matters.
 """
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Callable, Mapping
 

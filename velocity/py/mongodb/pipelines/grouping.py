@@ -3,8 +3,6 @@
 Groups are in the order of their first rows. Most guards test a group's result, not each row.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from itertools import pairwise
 from typing import Any

@@ -1,7 +1,5 @@
 """The equality $lookup."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Plan: the part of a pipeline that MongoDB runs, and its execution."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import ExitStack, closing
 from datetime import datetime
@@ -91,13 +89,13 @@ class Plan:
         with closing(self._stored()) as stored:
             return list(held(map(decode_row, stored)))
 
-    def spooled_rows(self) -> Generator[Fields, None, None]:
+    def spooled_rows(self) -> Generator[Fields]:
         """Like `rows`, in constant memory. A guard can fail at the last row, so all are read."""
         rows = self._spooled()
         next(rows)
         return rows
 
-    def _spooled(self) -> Generator[Fields, None, None]:
+    def _spooled(self) -> Generator[Fields]:
         with closing(self._stored()) as stored, ExitStack() as files:
             first = list(map(decode_row, islice(stored, BATCH)))
             others: Iterator[Stored] = iter(())
@@ -112,7 +110,7 @@ class Plan:
             yield from first
             yield from map(decode_row, others)
 
-    def _stored(self) -> Generator[Stored, None, None]:
+    def _stored(self) -> Generator[Stored]:
         query, flow = self._query, self.flow
         paths = [*query.translation.query, *dict(query.order), *["$lookup"] * flow.needs_snapshot]
 
@@ -128,7 +126,7 @@ class Plan:
                 for row in cursor:
                     self.received += 1
                     yield row
-        except (RejectedError, SchemaError, UnicodeEncodeError):  # a guard, an operand or a limit
+        except RejectedError, SchemaError, UnicodeEncodeError:  # a guard, an operand or a limit
             raise InexactError from None
         for other in flow.joined:
             with other.query():  # its exit raises if a migration has replaced the collection

@@ -1,7 +1,5 @@
 """The stages that reshape rows: $project, $set, $unset, $replaceRoot and $unwind."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

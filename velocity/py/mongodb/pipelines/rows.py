@@ -1,7 +1,5 @@
 """Decodes the rows of a pipeline. expressions/terms.py describes their zones."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 
@@ -32,7 +30,7 @@ def decode_row(row: Stored) -> Fields:
             for name, value in row.items()
             if name != "_v"
         }
-    except (OverflowError, TypeError, ValueError):  # such as a decimal outside our range
+    except OverflowError, TypeError, ValueError:  # such as a decimal outside our range
         raise InexactError from None
 
 

@@ -3,8 +3,6 @@
 MongoDB does that only in a first stage, which can return expired documents and duplicates.
 """
 
-from __future__ import annotations
-
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb.client.errors import RejectedError
 from velocity.py.mongodb.layout import Stored, unexpired

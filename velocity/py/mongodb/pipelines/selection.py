@@ -1,7 +1,5 @@
 """The stages that select and order rows: $match, $sort, $sample and the query of the source."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from datetime import date
 from typing import Any

@@ -1,7 +1,5 @@
 """Translates a sequence of stages, and $facet, which has several."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence, Set
 from typing import Any
 

@@ -1,7 +1,5 @@
 """`distinct` and `count` as pipelines."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity.py.language.expressions.values import Fields

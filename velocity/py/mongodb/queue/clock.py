@@ -1,9 +1,7 @@
 """ServerClock: the time of the server, which the leases of all clients follow."""
 
-from __future__ import annotations
-
 import time
-from datetime import timezone
+from datetime import UTC
 
 from velocity.py.api.queue.arguments import SECOND
 from velocity.py.mongodb.client.connection import Connection
@@ -30,5 +28,5 @@ class ServerClock:
         with self._connection.call():
             reported = self._connection.client.admin.command("hello")["localTime"]
         after, local = time.monotonic_ns(), time.time_ns()
-        server: int = round(reported.replace(tzinfo=timezone.utc).timestamp() * 1000) * RESOLUTION
+        server: int = round(reported.replace(tzinfo=UTC).timestamp() * 1000) * RESOLUTION
         return min(max(local - after, server - after), server + RESOLUTION - before)

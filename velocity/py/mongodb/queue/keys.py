@@ -6,8 +6,6 @@ write that may change whose turn it is. The sweep finds the keys for which it di
 The rules are those of the core's queue/turns.c.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from itertools import groupby
@@ -50,7 +48,7 @@ class Keys:
             return
         try:
             self._table.jobs.create_index(**SLOT_INDEX)
-        except (PermissionDeniedError, ReadOnlyError):
+        except PermissionDeniedError, ReadOnlyError:
             self._may_index = False
         self._table.refresh()
 

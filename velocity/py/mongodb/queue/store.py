@@ -1,7 +1,5 @@
 """MongoJobStore: a queue in MongoDB."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Iterable, Mapping, Sequence
@@ -154,7 +152,7 @@ class MongoJobStore(RuledJobStore):
                     size += sys.getsizeof(job)
                 elif not self._catch_up(began):
                     break
-        except (RulesAdded, VelocityError):
+        except RulesAdded, VelocityError:
             if not claimed:  # otherwise the caller gets those, and the error on its next claim
                 raise
         self._waiting.after_claim(topics, bool(claimed))

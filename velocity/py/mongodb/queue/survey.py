@@ -1,7 +1,5 @@
 """Survey: the rules of a queue, and the leases and schedules that end soon, from one query."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Sequence

@@ -1,13 +1,11 @@
 """JobTable: the commands on a queue's MongoDB collection. Each query names its index."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from datetime import datetime, timezone
-from typing import Any, TypeVar
+from datetime import UTC, datetime
+from typing import Any
 
 from pymongo import UpdateOne
 from pymongo.client_session import ClientSession
@@ -29,8 +27,6 @@ from velocity.py.mongodb.reads.source import Source
 from velocity.py.mongodb.writes import edits, locking
 from velocity.py.mongodb.writes.edits import Unsuitable
 from velocity.py.mongodb.writes.single import SingleWrites
-
-T = TypeVar("T")
 
 BLOCKED_SHARE = 0.1  # of the timeout, after which a write counts as blocked
 
@@ -93,7 +89,7 @@ class JobTable:
             "queue, which rebuilds it"
         )
 
-    def run(self, command: Callable[[Source], T]) -> T:
+    def run[T](self, command: Callable[[Source], T]) -> T:
         """Repeat a command that is rejected for an outdated definition or a missing index.
 
         Raises NotFoundError for a dropped queue, so only an insertion needs `Source.call`.
@@ -157,13 +153,13 @@ class JobTable:
 
         It may leave some: it has a time limit, and the dates of that index are rounded up.
         """
-        now = datetime.fromtimestamp(self._time() // SECOND, timezone.utc)
+        now = datetime.fromtimestamp(self._time() // SECOND, UTC)
         source = self.source
         with suppress(VelocityError), source.call(self.patience, writes=True):
             check_write(self.jobs)
             source.documents.delete_many({"_v.x": {"$lte": now}})
 
-    def write(self, direct: Callable[[SingleWrites], T]) -> T:
+    def write[T](self, direct: Callable[[SingleWrites], T]) -> T:
         """Like `run`. Raises Unsuitable if the write must take the general path."""
         backend = self.jobs._backend
 
@@ -175,7 +171,7 @@ class JobTable:
 
         try:
             return self.run(write)
-        except (Unsuitable, SchemaError, NotFoundError):
+        except Unsuitable, SchemaError, NotFoundError:
             self.refresh()
             raise Unsuitable from None
         finally:

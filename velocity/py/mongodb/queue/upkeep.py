@@ -96,7 +96,7 @@ class Upkeep:
         store = self._store
         try:
             store._apply(*store._promotions([job], now))
-        except (SchemaError, UniqueError):
+        except SchemaError, UniqueError:
             if not job.get("next"):
                 raise
             store._apply(

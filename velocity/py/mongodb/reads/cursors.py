@@ -8,15 +8,13 @@ entry moves. A query that has lost its cursor is repeated too. A `Cursor` cannot
 position instead (resuming.py).
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from functools import partial
 from itertools import islice
-from typing import Any, TypeVar
+from typing import Any
 
 import pymongo
 from pymongo.command_cursor import CommandCursor
@@ -40,14 +38,13 @@ Opened = Cursor[Stored] | CommandCursor[Stored]
 # Sends a query to a collection, with further options.
 Start = Callable[[StoredCollection, dict[str, Any]], Opened]
 
-T = TypeVar("T")
 
 _is_repeating: ContextVar[bool] = ContextVar("is_repeating", default=False)
 # While a `Cursor` reads, the number of documents in a reply.
 cursor_batch: ContextVar[int | None] = ContextVar("cursor_batch", default=None)
 
 
-def results(source: Source, paths: Iterable[str], start: Start) -> Generator[Stored, None, None]:
+def results(source: Source, paths: Iterable[str], start: Start) -> Generator[Stored]:
     """Yield the documents of a query that filters or sorts by `paths`.
 
     Closing the generator closes the cursor on the server.
@@ -58,7 +55,7 @@ def results(source: Source, paths: Iterable[str], start: Start) -> Generator[Sto
 
 def drained(
     source: Source, start: Callable[[], Opened], resumable: bool = False
-) -> Generator[Stored, None, None]:
+) -> Generator[Stored]:
     """Open a cursor, and yield its documents.
 
     The driver waits for the cursor's server, even if another has taken over. A `resumable` read
@@ -126,7 +123,7 @@ class CursorBatches(LocalBatches):
             cursor_batch.reset(token)
 
 
-def repeating(read: Callable[[], T]) -> T:
+def repeating[T](read: Callable[[], T]) -> T:
     """Call `read`, and once more if one of its queries expires."""
     with suppress(ExpiredError):
         return _widening(read)
@@ -137,7 +134,7 @@ def repeating(read: Callable[[], T]) -> T:
         _is_repeating.reset(token)
 
 
-def _widening(read: Callable[[], T]) -> T:
+def _widening[T](read: Callable[[], T]) -> T:
     """`read` must keep its projection between calls, so that each field is widened only once."""
     widened: set[str] = set()
     while True:

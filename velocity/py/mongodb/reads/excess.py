@@ -1,11 +1,9 @@
 """Reports the calls that transfer far more than they return."""
 
-from __future__ import annotations
-
 import sys
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sized
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from velocity._core.call_sites import call_site
 from velocity._core.document import Document
@@ -17,8 +15,6 @@ from velocity.py.api.methods import METHODS, Call
 from velocity.py.api.reads.cursor import Batch, Batches
 from velocity.py.mongodb.client.transfer import Transfer, is_measuring
 from velocity.py.monitoring.call_stats import SLOW_KEPT, report_slow_query
-
-T = TypeVar("T")
 
 # A transfer is excessive if it exceeds one of these minimums, and RATIO times the result.
 DOCUMENTS_MIN = 1000
@@ -62,7 +58,7 @@ class ExcessLog:
         subject = Subject(call.handle.name, name, query_of(name, args, kwargs), sort)
         return self.measure(subject, call.run)
 
-    def measure(self, subject: Subject, run: Callable[[], T]) -> T:
+    def measure[T](self, subject: Subject, run: Callable[[], T]) -> T:
         """Run a call and review its transfer, unless it is part of another."""
         if is_measuring():
             return run()

@@ -1,7 +1,5 @@
 """explain: reports what MongoDB runs for a query, and what our engine finishes."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

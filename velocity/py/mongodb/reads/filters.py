@@ -4,8 +4,6 @@ Each operator in a query is written by this module. A user's value is only ever 
 names that start with `$` are escaped, so neither can become an operator.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """IdTable: the ids that a cursor sorts in the client, in bounded memory."""
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Iterator
 from contextlib import closing, contextmanager

@@ -4,8 +4,6 @@ A shard that is behind the read's time logs a no-op, and waits until a majority 
 flush it at once, but the primary does not. That matters if the secondaries are not a majority.
 """
 
-from __future__ import annotations
-
 from weakref import WeakKeyDictionary
 
 from bson import Timestamp

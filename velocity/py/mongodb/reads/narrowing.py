@@ -3,8 +3,6 @@
 All paths are stored paths. An empty query means that nothing is known.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from itertools import islice
 from typing import Any

@@ -1,17 +1,12 @@
 """Patience: lets a long read wait for a failover or a restart."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
-from typing import TypeVar
 
 from velocity._core.errors import UnavailableError
 from velocity._core.limits import check
 from velocity.py.mongodb.client.connection import Connection
 from velocity.py.mongodb.reads.states import has_expired
-
-T = TypeVar("T")
 
 # Times in seconds.
 OUTAGE_MAX = 30.0  # or the database's timeout, if that is longer
@@ -33,7 +28,7 @@ class Patience:
         """Record that the read has advanced."""
         self._deadline = None
 
-    def run(self, read: Callable[[], T]) -> T:
+    def run[T](self, read: Callable[[], T]) -> T:
         while True:
             with self:
                 return read()

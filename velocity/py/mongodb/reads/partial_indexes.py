@@ -4,8 +4,6 @@ MongoDB's planner recognizes fewer implications than ours. So a query repeats th
 partial index that it implies, and the comparisons in its $expr. Neither changes the result.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 from datetime import date, datetime

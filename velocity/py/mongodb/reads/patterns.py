@@ -5,8 +5,6 @@ Anchors, classes and the cases of letters are spelled out, because their meaning
 was built and on its Unicode version. Of a pattern that is too complex, the parts are kept.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from array import array

@@ -1,7 +1,5 @@
 """Reads MongoDB's query plans."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from bson import CodecOptions, DatetimeConversion

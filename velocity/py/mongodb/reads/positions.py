@@ -4,8 +4,6 @@ They are a sequence of index ranges. Each matches at least the documents of its 
 One with a list can match again in a later range, because a condition holds for any of its items.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator
 from datetime import date

@@ -4,8 +4,6 @@ They include all that a call needs, and the client applies the call's own projec
 result is therefore our engine's.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from itertools import takewhile
 from typing import Any

@@ -1,7 +1,5 @@
 """Queries: MongoDB evaluates what it can, and our engine finishes the rest as a stream."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from contextlib import closing, suppress
@@ -191,7 +189,7 @@ class Query:
         found = {record.id: record for record in query.find()}
         return [found[id] for id in ids if id in found]
 
-    def stream(self) -> Generator[Record, None, None]:
+    def stream(self) -> Generator[Record]:
         """Yield the result, in constant memory if MongoDB can sort it.
 
         Read it in `cursors.repeating`.
@@ -340,7 +338,7 @@ class Query:
             found.setdefault(record.id, record)
         return list(found.values())
 
-    def _in_order(self, request: Request, order: Sort) -> Generator[Record, None, None]:
+    def _in_order(self, request: Request, order: Sort) -> Generator[Record]:
         """Yield the matches for as long as they are certainly in our order."""
         sort = self.source.definition.number, request.order
         if self.source.session is not None and sort in _rejected_sorts:
@@ -373,7 +371,7 @@ class Query:
             return lambda record: matches({**record.fields, ID: record.id})
         return lambda record: matches(record.fields)
 
-    def _matches(self, request: Request) -> Generator[Record, None, None]:
+    def _matches(self, request: Request) -> Generator[Record]:
         """Send a request, and yield the documents of its cursor that match the whole filter."""
         self.request, self.received = request, 0
         source, matches = self.source, self.matcher()

@@ -5,8 +5,6 @@ cursor, new ones continue after that document, in the same state. If MongoDB's o
 differ from ours, the client sorts the keys of the remaining documents, and then reads them by id.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from contextlib import closing, suppress
 from functools import partial
@@ -35,7 +33,7 @@ from velocity.py.mongodb.reads.sorts import (
 )
 from velocity.py.mongodb.reads.source import Source
 
-Records = Generator[Record, None, None]
+Records = Generator[Record]
 
 _BY_ID: Sort = ((ID, 1),)
 

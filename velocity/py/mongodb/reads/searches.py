@@ -1,7 +1,5 @@
 """The searches of a transaction, which its commit repeats to detect phantoms."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple

@@ -1,8 +1,6 @@
 """Counts the documents of a collection without reading them."""
 
-from __future__ import annotations
-
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 from velocity.py.mongodb.client.connection import StoredCollection
 from velocity.py.mongodb.layout import Stored, unexpired
@@ -10,7 +8,7 @@ from velocity.py.mongodb.layout import Stored, unexpired
 
 def expired(now: int) -> Stored:
     """Return a query that uses the TTL index, whose dates are rounded up to the next second."""
-    soon = datetime.fromtimestamp(now // 10**9 + 1, timezone.utc)
+    soon = datetime.fromtimestamp(now // 10**9 + 1, UTC)
     return {"_v.x": {"$lte": soon}, "_v.e": {"$lte": now}}
 
 

@@ -6,8 +6,6 @@ the version of the configuration. Members exchange that as `$replData`, which is
 interface: after any other reply, the caller reads as it does from a larger set.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from pymongo.errors import PyMongoError

@@ -1,7 +1,5 @@
 """Decides how ties are ordered, and whether MongoDB has sorted a document as our engine would."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from itertools import accumulate

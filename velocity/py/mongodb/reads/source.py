@@ -1,7 +1,5 @@
 """Source: reads the stored documents of one collection, at its consistency level."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Sequence

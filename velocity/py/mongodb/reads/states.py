@@ -4,8 +4,6 @@ A state is only a cluster time. It holds nothing on the server, which keeps all 
 minSnapshotHistoryWindowInSeconds.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager

@@ -4,8 +4,6 @@ MongoDB sorts all matches unless an index provides the whole order. The index te
 reaches in that field, and a condition on it then leaves only the page and its ties to sort.
 """
 
-from __future__ import annotations
-
 from velocity.py.language.arguments import Sort
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb.layout import Stored

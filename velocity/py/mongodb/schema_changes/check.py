@@ -4,8 +4,6 @@ MongoDB selects the suspects. The client checks the fields that the change conce
 whole document only if it is probably invalid.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity.py.embedded.indexes import definition_of

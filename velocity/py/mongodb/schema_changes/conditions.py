@@ -3,8 +3,6 @@
 They may select more. The embedded engine decides on those that they select.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import takewhile
 from typing import Any

@@ -4,8 +4,6 @@ The writes are idempotent, and carry the generation of their schema, so the serv
 an owner that was paused during a later change. The general path rewrites whatever they leave.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Sequence

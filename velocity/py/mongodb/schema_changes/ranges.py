@@ -1,7 +1,5 @@
 """Range: the documents that one step of a job covers."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Stream: a MongoDB change stream of some collections, whose events are translated to ours."""
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict, deque
 from collections.abc import Iterator, Sequence

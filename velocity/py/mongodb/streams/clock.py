@@ -4,8 +4,6 @@ A router returns a change only when the oplog of every shard has passed its time
 writes to its oplog only every 10 seconds. A nudge makes each shard write an empty entry at once.
 """
 
-from __future__ import annotations
-
 import math
 import threading
 import time

@@ -4,8 +4,6 @@ Watches that keep up share one feed, whatever their collections. A watch that re
 falls behind gets a feed of its own, which merges with the shared one when it has caught up.
 """
 
-from __future__ import annotations
-
 import math
 import threading
 import time

@@ -4,8 +4,6 @@ A place depends on the earlier events of its tick, which the filter may have rem
 short stream lists the events of those ticks, without their documents.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 

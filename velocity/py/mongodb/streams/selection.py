@@ -1,7 +1,5 @@
 """Selection: the changes of a collection that a watch needs, as a query on MongoDB's events."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

@@ -5,8 +5,6 @@ of rank. The first two make a tick. The rank separates the writes to one collect
 same cluster time, which happens on different shards.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Subscription: the changes that a feed has queued for one watch."""
 
-from __future__ import annotations
-
 import math
 import threading
 import time

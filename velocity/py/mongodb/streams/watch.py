@@ -4,8 +4,6 @@ A watch only takes changes from its subscription and filters them. All reading i
 a waiting watch holds no connection, and an interrupt cannot disturb the driver.
 """
 
-from __future__ import annotations
-
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -9,8 +9,6 @@ but without the conditions of a partial index that it has used. So each command 
 index of ids, or repeats those conditions in its update.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any

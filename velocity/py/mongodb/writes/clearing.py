@@ -1,7 +1,5 @@
 """Deletes all documents of a collection, in ranges of ids that each fit in a transaction."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import nullcontext
 

@@ -10,8 +10,6 @@ One rejection aborts a transaction, so its other documents are stored sealed, an
 the definition need not rewrite them (definitions/sealing.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol
 

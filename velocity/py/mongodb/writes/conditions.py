@@ -1,7 +1,5 @@
 """Expressions that test a stored value as our engine does. None of them fails on any value."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import date
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """Deletes many documents, and reads only what it takes to release their unique keys."""
 
-from __future__ import annotations
-
 import secrets
 import time
 

@@ -3,8 +3,6 @@
 The functions raise Unsuitable for a write that MongoDB cannot apply exactly as our engine would.
 """
 
-from __future__ import annotations
-
 import random
 import time
 from collections.abc import Iterable, Sequence

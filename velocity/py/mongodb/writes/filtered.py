@@ -5,8 +5,6 @@ also limited. So after conflicts, or if the search is slow, the ids of the match
 A limit that excludes some matches requires that, too.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from contextlib import nullcontext

@@ -4,8 +4,6 @@ A commit checks only the keys of a batch's final state. The embedded engine chec
 turn, and does the same in a stage that also has these documents.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress

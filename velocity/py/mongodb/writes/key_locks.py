@@ -10,8 +10,6 @@ slots below SLOTS, so an increment writes an index entry for each. A commit with
 deletes a document with the next value of `locks`, one of those slots, and more slots for its keys.
 """
 
-from __future__ import annotations
-
 import hashlib
 import secrets
 import threading

@@ -8,12 +8,9 @@ A transaction cannot lock a document that has changed since its first command. I
 with all documents that the call has read, so the next attempt has them from the start.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
-from typing import TypeVar
 
 from pymongo.client_session import ClientSession
 
@@ -28,8 +25,6 @@ from velocity.py.mongodb.reads.queries import Query
 from velocity.py.mongodb.reads.source import IDS_MAX, Source
 from velocity.py.mongodb.writes.commit import lock_absent, lock_documents
 
-T = TypeVar("T")
-
 SPARE = 16  # further matches that are locked once rivals have taken those of a page
 LEASE_SHARE = 0.5  # of the timeout, so that the writers that wait do not exceed theirs
 
@@ -41,7 +36,7 @@ class _Thread(threading.local):
 _thread = _Thread()
 
 
-def read(source: Source, ids: Sequence[str], read: Callable[[Source], T]) -> T:
+def read[T](source: Source, ids: Sequence[str], read: Callable[[Source], T]) -> T:
     """Call `read` for some documents, after locking them if this thread has a lock."""
     lock = current(source)
     return read(source) if lock is None else lock.read(source, ids, read)
@@ -109,7 +104,7 @@ class DocumentLock:
 
     # --- reads ---
 
-    def read(self, source: Source, ids: Sequence[str], read: Callable[[Source], T]) -> T:
+    def read[T](self, source: Source, ids: Sequence[str], read: Callable[[Source], T]) -> T:
         """Lock documents, and call `read`, within the transaction if the source is tentative."""
         self._wanted[source.definition.number].update(ids)
         if source.definition.unique_indexes:  # a document and its keys may be on different shards

@@ -3,8 +3,6 @@
 The stored item may be missing, or left over from an earlier value. So the times are counted.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from velocity.py.mongodb.layout import Stored

@@ -5,8 +5,6 @@ expression, with a guard that excludes the stored values on which it fails or di
 The engine has validated the arguments.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """The elements of a list that `$`, `$[]` or `$[name]` selects, as expressions."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 

@@ -4,8 +4,6 @@ If rivals take the matches, each conflict is progress, and locks would only slow
 So a race takes the lock early only if the same document keeps changing.
 """
 
-from __future__ import annotations
-
 import math
 import random
 import time

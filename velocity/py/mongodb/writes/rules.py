@@ -1,7 +1,5 @@
 """Rules: validates a write of one document against a cached definition, without a round trip."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterable
 from typing import Any
@@ -68,7 +66,7 @@ class Rules:
         """Like `plain`, for a condition. A pattern raises SchemaError, whatever `default` is."""
         try:
             encode_value(value)
-        except (TypeError, ValueError, ArithmeticError):
+        except TypeError, ValueError, ArithmeticError:
             raise SchemaError("the operand is not a value") from None
         return self.plain("-", {"operand": value})["operand"]
 

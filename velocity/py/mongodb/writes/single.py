@@ -4,8 +4,6 @@ They rely on a cached definition. If it is outdated, the server rejects them. Th
 transaction for a deletion (commit.py). The others take one round trip.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from typing import Any, NamedTuple

@@ -5,8 +5,6 @@ document `{_id: digest of the key, index: token, holder: id}` for each key, whic
 same transaction. It is only a hint: a holder that has expired or lost the key gives way.
 """
 
-from __future__ import annotations
-
 import hashlib
 import time
 from collections.abc import Collection, Iterable, Mapping

@@ -3,8 +3,6 @@
 The paths of an update are disjoint, so every expression refers to the old document.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from itertools import takewhile
 from typing import Any

@@ -4,8 +4,6 @@
 missing database, described in one line on stderr.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import shlex

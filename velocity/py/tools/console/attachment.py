@@ -4,8 +4,6 @@ Memory use, reads, calls and uptime belong to the process that owns the data dir
 that only follows the files has such figures too, but they describe that process.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -72,7 +70,7 @@ def check_exists(path: str, file: str = MANIFEST) -> None:
     """
     try:
         os.stat(os.path.join(path, file) if file else path)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         raise InputError(f"{path}: database not found") from None
     except OSError as error:
         raise InputError(f"{path}: {error.strerror}") from None

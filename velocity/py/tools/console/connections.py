@@ -1,7 +1,5 @@
 """Limits what the HTTP server's clients can hold, so that none of them can lock out the others."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Iterator

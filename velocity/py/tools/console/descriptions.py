@@ -1,7 +1,5 @@
 """Documents and collections as the console and the command line show them in JSON."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity._core.document import Document

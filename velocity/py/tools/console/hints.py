@@ -3,8 +3,6 @@
 The console and the command line show them. They are based on a sample of the documents.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import date, datetime
 from decimal import Decimal

@@ -4,8 +4,6 @@ A point describes the period since the previous one: rates and latencies are ove
 levels such as memory use are as of its end. No point spans an outage or a reset of the counters.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from collections.abc import Iterable, Mapping

@@ -3,8 +3,6 @@
 These endpoints reveal no data, so the reason that a probe reports is a fixed phrase.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass

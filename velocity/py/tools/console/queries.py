@@ -6,8 +6,6 @@ An index that is read in order is stable too, because its entries with equal key
 order, and it stops at the end of the page.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable
 from contextlib import suppress

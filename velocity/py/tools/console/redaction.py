@@ -4,8 +4,6 @@ A message may quote any argument, escaped or truncated, so the arguments are reg
 message is searched for their secrets.
 """
 
-from __future__ import annotations
-
 import re
 import string
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """The HTTP endpoints. Those in ROUTES only read, and those in ACTIONS require a POST."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -62,7 +60,7 @@ def _history(request: Request) -> Response:
 def _health(request: Request) -> Response:
     try:
         health = request.subject.health()
-    except (UnavailableError, DatabaseClosedError):
+    except UnavailableError, DatabaseClosedError:
         if (successor := request.sampler.source.successor(request.subject)) is None:
             raise
         health = successor.health()

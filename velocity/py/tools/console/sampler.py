@@ -1,7 +1,5 @@
 """Sampler: reads a database's figures in the background, whether or not a browser is open."""
 
-from __future__ import annotations
-
 import threading
 from typing import Any, NamedTuple
 

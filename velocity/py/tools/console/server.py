@@ -6,8 +6,6 @@ name this machine, so that a remote site cannot reach the server under its own d
 rebinding).
 """
 
-from __future__ import annotations
-
 import hmac
 import ipaddress
 import json

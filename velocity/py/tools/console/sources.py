@@ -1,7 +1,5 @@
 """Where the console gets its database: from this process, or by attaching to it again and again."""
 
-from __future__ import annotations
-
 import os
 import threading
 import time

@@ -1,12 +1,10 @@
 """Subject: the database that the console shows, without the figures of the console itself."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from copy import copy
 from dataclasses import dataclass
-from enum import Enum
+from enum import StrEnum
 from typing import Any
 
 from velocity import __version__
@@ -23,7 +21,7 @@ from velocity.py.wire.addresses import UNIX
 _OWNER_CHECKS = "compaction", "expiry", "recovery"  # a follower has them, but does none of this
 
 
-class Access(str, Enum):
+class Access(StrEnum):
     """How the console reaches the database."""
 
     PROCESS = "process"  # it runs in this process

@@ -4,8 +4,6 @@ Copied ranges can always be skipped, because they will be verified. Verified ran
 if both change streams can name every id that has changed since.
 """
 
-from __future__ import annotations
-
 import json
 from typing import NamedTuple
 
@@ -39,7 +37,7 @@ class Checkpoint(NamedTuple):
                 source=saved["source"] and FeedPosition(*saved["source"]),
                 target=saved["target"] and FeedPosition(*saved["target"]),
             )
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             return None
 
     def is_from(self, source: Collection) -> bool:

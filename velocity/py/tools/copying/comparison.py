@@ -1,7 +1,5 @@
 """Compares the documents of a collection with those of its copy."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from itertools import islice

@@ -1,7 +1,5 @@
 """copy: the public function."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterable
 from contextlib import ExitStack

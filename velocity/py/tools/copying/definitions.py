@@ -1,7 +1,5 @@
 """Gives the copy of a collection the definition of its source."""
 
-from __future__ import annotations
-
 from velocity._core.errors import SchemaError, UniqueError
 from velocity.py.api.collection import Collection
 from velocity.py.api.definitions.definition import Definition
@@ -33,7 +31,7 @@ def redefine(target: Collection, desired: Definition) -> None:
     if current.schema != desired.schema:
         try:
             target.evolve(desired.schema)
-        except (SchemaError, UniqueError):
+        except SchemaError, UniqueError:
             target.evolve(None)
             raise
     for index, info in desired.own_indexes.items():

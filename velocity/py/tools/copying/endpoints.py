@@ -1,7 +1,5 @@
 """Opens the two databases of a copy, and identifies them."""
 
-from __future__ import annotations
-
 import os
 import re
 import time

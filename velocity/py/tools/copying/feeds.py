@@ -61,7 +61,7 @@ def present(collection: Collection) -> FeedPosition | None:
     try:
         with collection.watch() as watch:
             return FeedPosition(watch._reader.sequence) if _is_built_in(watch) else None
-    except (ConfigError, PermissionDeniedError):
+    except ConfigError, PermissionDeniedError:
         return None
 
 

@@ -1,7 +1,5 @@
 """Follower: applies the changes of a live source until the cut-over."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from concurrent.futures import wait

@@ -1,13 +1,10 @@
 """CopyJob: one run of a copy. It keeps a Mirror for each selected collection of the source."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
-from typing import TypeVar
 
 from velocity._core.errors import ConflictError, NotFoundError, UnavailableError
 from velocity._core.loggers import logger
@@ -24,15 +21,13 @@ from velocity.py.tools.copying.mirror import Mirror
 from velocity.py.tools.copying.options import Options
 from velocity.py.tools.copying.placement import is_spread
 
-T = TypeVar("T")
-
 THREADS_MIN = 8  # for the changes of as many collections
 RETRY_PAUSES = 0.5, 1, 2, 4, 8, 15, 30  # seconds; each attempt also waits for its timeout
 STOP_WRITES = "Stop all writes to both databases and run it again"
 STOP_WRITES_OR_FOLLOW = f"{STOP_WRITES}, or pass follow=True"
 
 
-def retried(work: Callable[[], T]) -> T:
+def retried[T](work: Callable[[], T]) -> T:
     """Run a step that can be repeated, and outlast a failover or a restart."""
     for pause in RETRY_PAUSES:
         try:

@@ -8,8 +8,6 @@ Its `horizon` is raised before each write, to at least the modification times of
 later modification time in the target therefore reveals another writer, also after a crash.
 """
 
-from __future__ import annotations
-
 import secrets
 import time
 from contextlib import suppress

@@ -9,8 +9,6 @@ read there and written again. An id that changed in the target is compared again
 has therefore been compared after its last change on either side, and the cut-over needs no pass.
 """
 
-from __future__ import annotations
-
 import sys
 import threading
 import time

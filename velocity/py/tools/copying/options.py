@@ -1,7 +1,5 @@
 """The validated arguments of a copy."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ The target is read by the range of the source's page, so that no shard returns m
 Nearly all pages of a verification are equal, which the core finds without a loop in Python.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from typing import NamedTuple

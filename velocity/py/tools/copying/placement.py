@@ -3,8 +3,6 @@
 Release 0.2.0 recorded that argument only on a sharded MongoDB.
 """
 
-from __future__ import annotations
-
 from velocity.py.api.collection import Collection
 from velocity.py.api.definitions.definition import Definition
 

@@ -4,18 +4,13 @@ A pass begins as one range. While a thread is idle, a range is split in the midd
 last id. That needs no statistics, and further splits correct an uneven one.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable
 from concurrent.futures import FIRST_COMPLETED, Executor, Future, wait
 from dataclasses import dataclass
-from typing import TypeVar
 
 from velocity.py.api.collection import Collection
 from velocity.py.tools.copying import pages
-
-T = TypeVar("T")
 
 Bounds = tuple[bytes, bytes | None]  # low <= id < high, in UTF-8
 
@@ -48,7 +43,7 @@ class Ranges:
             each.low <= key and (each.high is None or key < each.high) for each in self._ranges
         )
 
-    def advance(
+    def advance[T](
         self,
         pool: Executor,
         seconds: float,

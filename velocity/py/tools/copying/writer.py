@@ -1,7 +1,5 @@
 """Writes documents to the target, in batches that are bounded in count and in bytes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from velocity._core.document import Document

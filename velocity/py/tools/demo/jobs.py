@@ -1,7 +1,5 @@
 """Jobs for the demo: synthetic, or from a trace in the Standard Workload Format 2.2."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import random

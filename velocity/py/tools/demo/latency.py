@@ -3,8 +3,6 @@
 Buckets grow by 1/32, so percentiles are accurate to 3 %. One thread may add while others read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 _STEPS = 5  # bits of precision: 32 buckets per power of two

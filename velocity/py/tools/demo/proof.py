@@ -1,7 +1,5 @@
 """Verifies the contents of the database after the kill against the jobs that were loaded."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 

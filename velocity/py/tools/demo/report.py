@@ -1,7 +1,5 @@
 """The demo's measurements and their table."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any
 

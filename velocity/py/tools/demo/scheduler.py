@@ -1,7 +1,5 @@
 """The parent process: loads the jobs, kills the first worker halfway, runs another, verifies."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -10,8 +10,6 @@ Progress is reported to the parent as JSON lines on standard output.
 After finishing FINISHES jobs, the worker blocks with open claims until it is killed.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import threading

@@ -1,7 +1,5 @@
 """Extracts the file to import from a zip archive."""
 
-from __future__ import annotations
-
 import io
 import zlib
 from contextlib import ExitStack

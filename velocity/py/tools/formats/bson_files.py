@@ -1,7 +1,5 @@
 """BSON as mongodump writes it, through the bson package of pymongo."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from decimal import Decimal
 from functools import partial

@@ -1,7 +1,5 @@
 """Numbers the repeated names of columns, so that each column becomes a field."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Compressed files. Reading detects the codec from the first bytes, writing from the extension."""
 
-from __future__ import annotations
-
 import bz2
 import gzip
 import io

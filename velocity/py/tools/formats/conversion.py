@@ -1,7 +1,5 @@
 """Converts the values that file libraries return to the types that documents store."""
 
-from __future__ import annotations
-
 import datetime as dt
 import math
 import sys

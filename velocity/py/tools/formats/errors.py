@@ -1,7 +1,5 @@
 """Errors in a user's input: a file, an argument or the parameter of a request."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -5,12 +5,10 @@ https://github.com/mongodb/specifications/blob/master/source/extended-json/exten
 bson.json_util is not used, because importing JSON must not require pymongo.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 from collections.abc import Callable
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Any
 from uuid import UUID
@@ -28,7 +26,7 @@ from velocity.py.tools.formats.notes import Notes
 
 NANOSECONDS = re.compile(r"[.,]\d{6}0*[1-9]")
 
-_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _UNSUPPORTED = ("$regularExpression", "$code", "$minKey", "$maxKey")
 _UUID = 4  # the subtype of binary data
 

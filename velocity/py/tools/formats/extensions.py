@@ -1,7 +1,5 @@
 """Detects a file's format from its extension."""
 
-from __future__ import annotations
-
 import os
 
 from velocity.py.tools.formats.compressions import ENDINGS

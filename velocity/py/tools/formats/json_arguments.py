@@ -4,8 +4,6 @@ They may write a value as MongoDB's tools do, such as {"$date": ...}. The wrappe
 on the collection, so the text is parsed first, and unwrapped once the collection is known.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity.py.tools.formats.extended_json import extended_wrappers

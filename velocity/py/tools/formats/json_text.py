@@ -8,15 +8,13 @@ Native types add {"$numberDecimal": "19.90"}, and $time with a date or without a
 export records of other collections, $numberDecimal is an ordinary field name and is not escaped.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import json
 import math
 import re
 from collections.abc import Callable, Container, Mapping
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta, timezone
 from decimal import Context, Decimal, InvalidOperation
 from typing import Any
 
@@ -63,7 +61,7 @@ def parse_time(text: str) -> datetime:
     if parts is None:
         raise ValueError("expected an ISO 8601 datetime with a UTC offset")
     *day, second, fraction, sign, hours, minutes, seconds, offset_fraction = parts.groups()
-    zone = timezone.utc
+    zone = UTC
     if sign:
         offset = timedelta(
             hours=int(hours),
@@ -71,7 +69,7 @@ def parse_time(text: str) -> datetime:
             seconds=int(seconds or 0),
             microseconds=_microseconds(offset_fraction),
         )
-        zone = timezone(-offset if sign == "-" else offset) if offset else timezone.utc
+        zone = timezone(-offset if sign == "-" else offset) if offset else UTC
     return datetime(*map(int, day), int(second or 0), _microseconds(fraction), zone)  # type: ignore
 
 
@@ -135,7 +133,7 @@ def from_plain(value: Any, wrappers: Wrappers = WRAPPERS) -> Any:
     inner = value[wrapper]
     try:
         return wrappers[wrapper](inner)
-    except (TypeError, ValueError, AttributeError, LookupError, ArithmeticError, binascii.Error):
+    except TypeError, ValueError, AttributeError, LookupError, ArithmeticError, binascii.Error:
         raise InputError(f"invalid {wrapper} value {inner!r:.80}") from None
 
 

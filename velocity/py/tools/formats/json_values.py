@@ -3,8 +3,6 @@
 JSON values may be on one line each, span several lines, or be the items of an array.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

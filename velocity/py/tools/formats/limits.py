@@ -1,7 +1,5 @@
 """Limits that reject a document before it is built, if the database could not store it anyway."""
 
-from __future__ import annotations
-
 from velocity.py.tools.formats.errors import InputError
 from velocity.py.tools.formats.spelling import option
 

@@ -1,7 +1,5 @@
 """Reads msgpack: consecutive objects, or arrays of them."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
@@ -147,7 +145,7 @@ class _Objects:
             self._notes.nanoseconds()
         try:
             return timestamp.to_datetime()
-        except (OverflowError, ValueError):
+        except OverflowError, ValueError:
             seconds = timestamp.seconds
             raise InputError(f"a datetime must be {YEARS}, got {seconds} s since 1970") from None
 

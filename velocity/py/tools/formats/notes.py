@@ -1,7 +1,5 @@
 """Collects what a reader reports about the values that it changes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 NOTES_MAX = 50

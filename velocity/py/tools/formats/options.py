@@ -1,7 +1,5 @@
 """The options that control how import reads a file."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import tzinfo
 from typing import NamedTuple

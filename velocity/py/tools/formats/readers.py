@@ -1,7 +1,5 @@
 """Reads a file in any format, which is detected from its first bytes and its name."""
 
-from __future__ import annotations
-
 import io
 import json
 from collections.abc import Iterable, Iterator

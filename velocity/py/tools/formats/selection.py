@@ -1,7 +1,5 @@
 """The documents that export writes, the types in their fields, and warnings about lost values."""
 
-from __future__ import annotations
-
 import struct
 import tempfile
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Spells the options that messages name: as flags, or as the keyword arguments of Python."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager

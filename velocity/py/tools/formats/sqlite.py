@@ -1,7 +1,5 @@
 """Reads a table of an SQLite database, and writes collections as tables."""
 
-from __future__ import annotations
-
 import math
 import os
 import sqlite3

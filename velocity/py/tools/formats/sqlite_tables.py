@@ -1,7 +1,5 @@
 """Replaces tables of an SQLite database, and preserves everything else in it."""
 
-from __future__ import annotations
-
 import re
 import sqlite3
 from collections.abc import Iterator

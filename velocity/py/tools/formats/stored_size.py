@@ -4,8 +4,6 @@ The estimates are lower bounds. A value takes one byte, a name one, and a list o
 A float takes eight more, and a string its length. Wrappers such as {"$time": ...} take less.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Iterable
 from itertools import accumulate, compress, repeat

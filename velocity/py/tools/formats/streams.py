@@ -1,7 +1,5 @@
 """The binary and text streams of import and export."""
 
-from __future__ import annotations
-
 import codecs
 import io
 import json

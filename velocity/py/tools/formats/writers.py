@@ -1,7 +1,5 @@
 """Writes plain documents, with each id in a field, in the formats of other programs."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import IO, Any
 

@@ -7,8 +7,6 @@ Documents are built from the parser's events. The library's loader would hold a 
 memory, expand merge keys without a limit, and stop at the first invalid item.
 """
 
-from __future__ import annotations
-
 import io
 import math
 import re
@@ -292,7 +290,7 @@ class _Builder:
                 warnings.simplefilter("ignore")  # of 1e3 in YAML 1.1
                 construct = self._yaml.constructor.yaml_constructors[tag]
                 value = construct(self._yaml.constructor, self._library.ScalarNode(tag, text))
-        except (self._library.YAMLError, ArithmeticError, LookupError, ValueError):
+        except self._library.YAMLError, ArithmeticError, LookupError, ValueError:
             raise InputError(f"{text!r:.80} is not a valid {tag.removeprefix(TAG)}") from None
         if is_number:
             self._check_number(text, value, field)

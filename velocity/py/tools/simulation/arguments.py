@@ -4,8 +4,6 @@ The ranges are small, so that calls meet the same documents and sort keys tie. S
 invalid, so that calls are rejected.
 """
 
-from __future__ import annotations
-
 import random
 import re
 from collections.abc import Callable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Compares replicas item by item, independently of their checksums."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 

@@ -3,8 +3,6 @@
 Every storage operation is a point at which the node can crash.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable, Sequence
 from typing import Any

@@ -4,8 +4,6 @@ A crashed node restarts either with all its data or with the data of its last sy
 every member must have the newest write of every document.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Extreme and invalid arguments, and values that only a `default` function can convert."""
 
-from __future__ import annotations
-
 import dataclasses
 import math
 import random

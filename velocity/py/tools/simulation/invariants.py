@@ -4,8 +4,6 @@ The log orders all operations. An operation that began after another one complet
 ordered before it. This is linearizability of the whole database, checked online.
 """
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 They reveal lost and repeated jobs, jobs of a key that are out of order, and leases that overlap.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from collections import Counter, defaultdict, deque

@@ -3,8 +3,6 @@
 They reveal lost and repeated writes, stale reads, and upserts that insert twice.
 """
 
-from __future__ import annotations
-
 import random
 import threading
 from collections import Counter

@@ -1,7 +1,5 @@
 """Links with a limited rate, on which a message waits for those before it."""
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A seeded sequence of all calls of a queue. Whatever they do, it can be drained afterwards."""
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from typing import Any
 
@@ -98,7 +96,7 @@ class QueueWorkload:
             if self._held or name not in OF_A_JOB:
                 a.call(lambda **given: self._invoke(db, name, given), (), kwargs)
                 self.completed[name] += 1
-        except (CorruptionError, StorageError):
+        except CorruptionError, StorageError:
             raise
         except VelocityError:
             pass

@@ -1,7 +1,5 @@
 """A simulated node with a real replica and the real write path, on a modelled Raft log."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from functools import partial

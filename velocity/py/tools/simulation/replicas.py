@@ -5,8 +5,6 @@ simulates Raft. Calls overlap without threads: while one waits, the world takes 
 which the other nodes run calls of their own.
 """
 
-from __future__ import annotations
-
 import random
 import tempfile
 from collections import Counter

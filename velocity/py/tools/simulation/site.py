@@ -1,7 +1,5 @@
 """A simulated node. Its storage survives a crash, and its Raft instance does not."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from typing import Any

@@ -4,8 +4,6 @@ Only one collection of large documents takes space. An entry needs space for its
 documents that it stores, before those that it replaces are freed.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """A seeded sequence of calls from the method table, for the simulation and for real clusters."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection
 from contextlib import suppress
@@ -182,7 +180,7 @@ class Workload:
         name = next(self._names)
         try:
             self._invoke(name, db)
-        except (CorruptionError, StorageError):
+        except CorruptionError, StorageError:
             raise
         except (VelocityError, ImportError) as error:  # columns need optional packages
             self.rejected[type(error).__name__] += 1

@@ -8,8 +8,6 @@ delay. Links are slow, and disks hang. At the end writes must complete despite e
 one replica is corrupted, which the cluster must detect and repair.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Implements `import_file` for collections."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Receives the documents of an import while they are read."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import partial

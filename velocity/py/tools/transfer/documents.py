@@ -1,7 +1,5 @@
 """Converts the values of files to documents with ids."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Protocol
 

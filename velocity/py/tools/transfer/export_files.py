@@ -1,7 +1,5 @@
 """Stores an export at its path, without losing the other tables or sheets of an existing file."""
 
-from __future__ import annotations
-
 import io
 import os
 import shutil
@@ -46,7 +44,7 @@ def check_replaceable(path: str, format: str, selections: Sequence[Selection]) -
         return
     try:
         start = _start(path)
-    except (InputError, OSError):
+    except InputError, OSError:
         if format in _CONTAINERS:
             raise
         return

@@ -1,7 +1,5 @@
 """Writes collections as export records, or as plain documents."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Callable, Mapping, Sequence

@@ -5,8 +5,6 @@ derived from a seed, which stays on disk until the import is complete. A second 
 same documents the same ids.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import secrets

@@ -1,7 +1,5 @@
 """Takes the ids of imported documents from one or more of their fields."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from datetime import datetime

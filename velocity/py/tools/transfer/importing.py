@@ -3,8 +3,6 @@
 A pipe of documents may never end, so it is stored as it arrives.
 """
 
-from __future__ import annotations
-
 import errno
 import io
 import os
@@ -152,7 +150,7 @@ def _scratch_database() -> Iterator[VelocityDB]:
             raise StorageError(f"{error}. {NO_SPACE}") from None
 
 
-def _inputs(paths: Sequence[str], plan: Plan) -> Generator[_Input, None, None]:
+def _inputs(paths: Sequence[str], plan: Plan) -> Generator[_Input]:
     """Open one file at a time."""
     for path in paths:
         prefix = f"{os.fsencode(path).decode(errors='replace')}: " if len(paths) > 1 else ""

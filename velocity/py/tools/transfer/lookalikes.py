@@ -1,7 +1,5 @@
 """Strings that look like others but are not equal to them, so that a query misses them."""
 
-from __future__ import annotations
-
 import unicodedata
 from typing import Any
 

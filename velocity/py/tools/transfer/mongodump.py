@@ -1,7 +1,5 @@
 """Creates the indexes that mongodump lists in NAME.metadata.json, next to NAME.bson."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

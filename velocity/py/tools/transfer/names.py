@@ -1,7 +1,5 @@
 """Adjusts the names of imported fields: --rename, and names with a dot or a leading $."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

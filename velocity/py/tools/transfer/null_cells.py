@@ -1,7 +1,5 @@
 """Finds the nulls of a table that stand for absent fields, since the model has no None there."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import MISSING

@@ -1,7 +1,5 @@
 """The column plan: types from the options, the target and the data, in that order of precedence."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import date, datetime, timedelta, timezone, tzinfo
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """What a transfer tells its caller while it runs."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 

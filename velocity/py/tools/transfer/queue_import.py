@@ -1,7 +1,5 @@
 """What an import does for queues and locks, besides storing their documents."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Mapping
 from contextlib import suppress
 

@@ -4,8 +4,6 @@ Those formats change values, and a worker needs its job exactly. So each row has
 export record as JSON in one more field, from which an import restores it.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from itertools import count, takewhile
@@ -83,5 +81,5 @@ def _recorded(row: InputDocument) -> InputDocument | None:
         if queue_fields(record["id"], fields) is None:
             return None
         return row._replace(id=record["id"], fields=fields, expiry=expiry_of(record.get("expires")))
-    except (InputError, AttributeError, LookupError, RecursionError, TypeError, ValueError):
+    except InputError, AttributeError, LookupError, RecursionError, TypeError, ValueError:
         return None  # a field of another program

@@ -3,16 +3,14 @@
 It also has "expires" if the document has a TTL.
 """
 
-from __future__ import annotations
-
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from velocity._core.document import Document
 from velocity.py.tools.formats.errors import InputError
 from velocity.py.tools.formats.json_text import Wrappers, from_plain, parse_time, to_plain
 
-EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 def record_of(
@@ -33,7 +31,7 @@ def expiry_of(expires: Any) -> int:
     try:
         instant = parse_time(expires) if isinstance(expires, str) else from_plain(expires)
         ns = (instant - EPOCH) // timedelta(microseconds=1) * 1000
-    except (TypeError, ValueError, InputError):
+    except TypeError, ValueError, InputError:
         raise InputError(f"expires must be an RFC 3339 datetime, got {expires!r:.80}") from None
     if ns >= 1 << 63:
         raise InputError(f"expires must be no later than 2262-04-11, got {expires!r}")

@@ -1,7 +1,5 @@
 """Applies the types of a plan to the top-level fields of a format that has types of its own."""
 
-from __future__ import annotations
-
 import sys
 from datetime import date
 from decimal import Decimal

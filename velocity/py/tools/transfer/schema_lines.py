@@ -6,8 +6,6 @@ format cannot represent literally is written as "encoded_default", in the notati
 A native collection's line has "native_types". Without `--schemas`, it has only that and the name.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity.py.api.database import VelocityDB

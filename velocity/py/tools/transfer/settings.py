@@ -1,7 +1,5 @@
 """Validates the options of an import."""
 
-from __future__ import annotations
-
 import codecs
 import re
 from collections.abc import Callable, Mapping, Sequence
@@ -151,7 +149,7 @@ def _encoding(value: Any) -> str:
     try:
         "".encode(_text(value))  # rejects codecs such as base64
         return codecs.lookup(value).name
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         raise ValueError(f"names the unknown encoding {value!r}. Example: windows-1252") from None
 
 

@@ -1,7 +1,5 @@
 """Holds the validated documents of an import in a temporary file until they are stored."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import repeat
 from typing import IO

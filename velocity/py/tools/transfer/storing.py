@@ -1,11 +1,9 @@
 """Stores the documents of an import in batches, and handles those that are invalid."""
 
-from __future__ import annotations
-
 import time
 from collections import defaultdict
 from collections.abc import Container, Iterator, Mapping
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 from velocity._core.errors import (
     ConsistencyError,
@@ -62,7 +60,7 @@ class Store:
 
     def store(self, batch: list[InputDocument]) -> None:
         """Store a batch. If a document is rejected, those before it are still stored."""
-        now = (datetime.now(timezone.utc) - EPOCH) // timedelta(microseconds=1) * 1000
+        now = (datetime.now(UTC) - EPOCH) // timedelta(microseconds=1) * 1000
         live = [each for each in batch if not each.expiry or each.expiry > now]
         try:
             if names := dict.fromkeys(each.collection for each in live):

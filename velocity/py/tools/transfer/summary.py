@@ -1,7 +1,5 @@
 """The summary of an import: how many documents were stored, replaced and skipped."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import repeat
 from typing import Any, NamedTuple

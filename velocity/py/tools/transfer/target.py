@@ -1,7 +1,5 @@
 """The database that an import writes to."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Protocol
 

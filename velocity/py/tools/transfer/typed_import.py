@@ -1,7 +1,5 @@
 """Implements `import_file` and `put_arrow` for typed collections."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime, time, timedelta, tzinfo

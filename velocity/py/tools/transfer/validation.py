@@ -1,7 +1,5 @@
 """Tries the documents of an import on a scratch database, before the first real write."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The message with which an executor asks for a process."""
 
-from __future__ import annotations
-
 from velocity.py.colonyos.processes.candidates import RESOURCE_MAX
 from velocity.py.colonyos.resources import millicores, size_bytes
 from velocity.py.colonyos.server.access import COLONY, MessageTable, Request, Role

@@ -1,7 +1,5 @@
 """Messages about the attributes of processes."""
 
-from __future__ import annotations
-
 from velocity._core.document import Document
 from velocity.py.colonyos.server.access import MessageTable, Request, Role, Target
 from velocity.py.colonyos.server.messages.targets import (

@@ -1,7 +1,5 @@
 """Messages about blueprints and their definitions."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 
 from velocity._core.errors import DuplicateKeyError

@@ -1,7 +1,5 @@
 """Messages about channels, through which a process's initiator and its executor talk."""
 
-from __future__ import annotations
-
 from base64 import b64decode, b64encode
 from collections.abc import AsyncIterator, Iterator
 from http import HTTPStatus
@@ -105,7 +103,7 @@ def _payload(request: Request) -> str:
             payload = bytes(given)
         else:
             payload = b64decode(request.text("payload"), validate=True)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise bad_request("payload must be base64 or an array of integers from 0 to 255") from None
     if len(payload) > PAYLOAD_MAX:
         raise RequestError(

@@ -1,7 +1,5 @@
 """Messages about colonies."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity.py.colonyos.constants import APPROVED, UNREGISTERED

@@ -1,7 +1,5 @@
 """The cost of each message type, which decides where it runs. The default is MODERATE."""
 
-from __future__ import annotations
-
 from velocity.py.colonyos.server.workers import Cost
 
 # These handlers change nothing in memory before their first write, and call `before_commit_wait`

@@ -1,7 +1,5 @@
 """Messages about crons."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import datetime
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """Messages about file metadata. Clients transfer the contents to and from S3 themselves."""
 
-from __future__ import annotations
-
 from velocity.py.colonyos.server.access import (
     COLONY,
     MessageTable,

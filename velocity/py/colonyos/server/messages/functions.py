@@ -1,7 +1,5 @@
 """Messages about the functions that executors register."""
 
-from __future__ import annotations
-
 from velocity.py.colonyos.server.access import (
     COLONY,
     MessageTable,

@@ -1,7 +1,5 @@
 """Messages about generators."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from velocity.py.colonyos.server.access import (

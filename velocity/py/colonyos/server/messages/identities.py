@@ -1,7 +1,5 @@
 """Checks that the messages about servers, colonies, users and executors share."""
 
-from __future__ import annotations
-
 from velocity.py.colonyos.constants import UNREGISTERED
 from velocity.py.colonyos.identity.members import find_member
 from velocity.py.colonyos.server.access import Request

@@ -1,14 +1,9 @@
 """The fields `count` and `state` of the messages that list or remove processes and graphs."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from typing import TypeVar
 
 from velocity.py.colonyos.server.access import Request
 from velocity.py.colonyos.server.protocol.errors import bad_request
-
-T = TypeVar("T")
 
 COUNT_MAX = 100
 
@@ -20,7 +15,7 @@ def count_of(request: Request) -> int:
     return count
 
 
-def for_state(request: Request, choices: Mapping[int, T]) -> T:
+def for_state[T](request: Request, choices: Mapping[int, T]) -> T:
     """Return the choice for the message's state."""
     state = request.integer("state")
     if state not in choices:

@@ -1,7 +1,5 @@
 """Messages about locations."""
 
-from __future__ import annotations
-
 from velocity.py.colonyos.server.access import (
     COLONY,
     MessageTable,

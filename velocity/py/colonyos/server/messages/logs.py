@@ -1,7 +1,5 @@
 """Messages about the logs of processes and executors."""
 
-from __future__ import annotations
-
 import time
 
 from velocity._core.document import Document

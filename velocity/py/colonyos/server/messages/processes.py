@@ -1,7 +1,5 @@
 """Messages that submit, list, finish and remove processes, and that pause their assignment."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity._core.document import Document

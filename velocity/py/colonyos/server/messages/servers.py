@@ -1,7 +1,5 @@
 """Messages about the server itself."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity._core.errors import ConfigError

@@ -1,7 +1,5 @@
 """Messages about snapshots of files."""
 
-from __future__ import annotations
-
 from velocity.py.colonyos.server.access import COLONY, MessageTable, Request, Role
 from velocity.py.colonyos.server.protocol.errors import bad_request
 from velocity.py.colonyos.types.content import Snapshot

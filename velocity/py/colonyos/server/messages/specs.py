@@ -1,7 +1,5 @@
 """The limits on the function and workflow specifications that clients submit."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity.py.colonyos.constants import PRIORITY_MAX, PRIORITY_MIN

@@ -1,7 +1,5 @@
 """Subscriptions to the states of processes."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 from velocity._core.document import Document

@@ -1,7 +1,5 @@
 """All message types."""
 
-from __future__ import annotations
-
 from velocity.py.colonyos.server.messages import (
     assignments,
     attributes,

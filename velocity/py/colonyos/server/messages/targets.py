@@ -1,7 +1,5 @@
 """The targets that messages of several subjects share, and the checks on them."""
 
-from __future__ import annotations
-
 from velocity._core.document import Document
 from velocity.py.colonyos.constants import RUNNING
 from velocity.py.colonyos.server.access import Request, Target, existing

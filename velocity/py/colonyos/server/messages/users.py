@@ -1,7 +1,5 @@
 """Messages about users."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity.py.colonyos.server.access import (

@@ -1,7 +1,5 @@
 """Messages about workflows and their process graphs."""
 
-from __future__ import annotations
-
 from velocity._core.document import Document
 from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.constants import CANCELLED, FAILED, NOTSET, RUNNING, SUCCESS, WAITING

@@ -1,7 +1,5 @@
 """Decodes the JSON that clients send into values that every other client can read back."""
 
-from __future__ import annotations
-
 import json
 import math
 import re
@@ -66,7 +64,7 @@ def decode_object(data: bytes, what: str) -> dict[str, Any]:
 def _decode(data: bytes, what: str) -> Any:
     try:
         return msgspec.json.decode(data)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         return _decode_as_go(data, what)
 
 

@@ -1,7 +1,5 @@
 """Encodes the payloads of replies."""
 
-from __future__ import annotations
-
 from datetime import tzinfo
 from typing import Any
 

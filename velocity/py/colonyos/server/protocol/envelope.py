@@ -1,9 +1,7 @@
 """Envelopes: the JSON objects that carry a base64 payload, in both directions."""
 
-from __future__ import annotations
-
 from base64 import b64decode
-from datetime import timezone, tzinfo
+from datetime import UTC, tzinfo
 from http import HTTPStatus
 from typing import Any, NamedTuple
 
@@ -65,7 +63,7 @@ def read_envelope(body: bytes) -> Envelope:
         raise bad_request("the request has too many values. Its payload must be base64")
     try:
         sent = _decode_canonical(body)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         fields = _known_fields(body) if is_large else read_fields(body, "the request")
         sent = _Canonical(*map(fields.text, _Canonical.__struct_fields__))
     return Envelope(sent.payloadtype, sent.payload.encode(), sent.signature)
@@ -90,7 +88,7 @@ def success(type: str, result: Any, zone: tzinfo) -> Reply:
 
 def failure(cause: Exception) -> Reply:
     error = as_request_error(cause)
-    payload = encode_result({"status": error.status.value, "message": str(error)}, timezone.utc)
+    payload = encode_result({"status": error.status.value, "message": str(error)}, UTC)
     return Reply(error.status, _enveloped("error", payload, True))
 
 

@@ -1,7 +1,5 @@
 """Failed requests, and the HTTP status of each kind of error."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 
 from velocity._core.errors import (

@@ -1,16 +1,12 @@
 """Typed access to the fields of a JSON object that a client sent."""
 
-from __future__ import annotations
-
-from typing import Any, TypeVar
+from typing import Any
 
 from velocity._core.errors import SchemaError
 from velocity.py.colonyos.serialization.json_keys import Keys, fold
 from velocity.py.colonyos.serialization.json_kinds import wrong
-from velocity.py.colonyos.serialization.json_object import J
+from velocity.py.colonyos.serialization.json_object import JSONObject
 from velocity.py.colonyos.server.protocol.decoding import decode_object
-
-T = TypeVar("T")
 
 _LOWER_CASE = Keys({})
 
@@ -36,13 +32,13 @@ class Fields:
     def mapping(self, name: str) -> dict[str, Any]:
         return self._typed(name, dict)
 
-    def object(self, name: str, kind: type[J]) -> J:
+    def object[J: JSONObject](self, name: str, kind: type[J]) -> J:
         """Return a field that holds a ColonyOS object. Unlike the others, it is required."""
         if self.values.get(name) is None:
             raise SchemaError(f"the message has no {name}")
         return kind.read(self.mapping(name), True)
 
-    def _typed(self, name: str, kind: type[T]) -> T:
+    def _typed[T](self, name: str, kind: type[T]) -> T:
         value = self.values.get(name)
         if value is None:
             return kind()

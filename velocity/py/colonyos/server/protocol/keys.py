@@ -4,8 +4,6 @@ Both libraries bind libsecp256k1. coincurve does not install on Python 3.14 and 
 btclib-secp256k1 does not install on 3.10. A signature is r, s and the recovery id, in 65 bytes.
 """
 
-from __future__ import annotations
-
 import sys
 from hashlib import sha3_256
 

@@ -1,7 +1,5 @@
 """Recovers the caller's id from the signature of a message."""
 
-from __future__ import annotations
-
 import re
 import threading
 from collections import OrderedDict

@@ -1,7 +1,5 @@
 """Assigns processes to executors, which wait without polling if there is none."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """The entries of the channels of one process. The caller holds a lock."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from http import HTTPStatus
 from time import monotonic

@@ -4,8 +4,6 @@ The first entry records the server in the process. Other nodes then refuse to us
 instead of returning none of their entries, and a restarted server knows that entries were lost.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Iterator

@@ -8,8 +8,6 @@ The event loop reads the watch itself after a request, so the server's own write
 thread. A thread reports all other writes, and rests after each report.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable

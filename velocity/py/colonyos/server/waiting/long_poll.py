@@ -1,7 +1,5 @@
 """The wait of one executor for a process. It uses callbacks, which cost less than a task."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from functools import cache

@@ -1,17 +1,13 @@
 """Finds a waiting executor for a process, by the rules of processes/candidates.py."""
 
-from __future__ import annotations
-
 from bisect import bisect_left, insort
 from collections import OrderedDict
 from itertools import count
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from velocity._core.document import Document
 from velocity.py.colonyos.processes.demands import Key, keys_of_executor, keys_of_process
 from velocity.py.colonyos.scheduling.long_polls import Profile
-
-T = TypeVar("T")
 
 
 class Demand(NamedTuple):
@@ -77,7 +73,7 @@ class _Group:
         return None
 
 
-class Matcher(Generic[T]):
+class Matcher[T]:
     """The idle executors of one colony and type."""
 
     def __init__(self) -> None:

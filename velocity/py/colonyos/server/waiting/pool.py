@@ -6,8 +6,6 @@ run it, those that can and are looking at that moment look again, because they m
 early. An executor that arrives later looks anyway.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

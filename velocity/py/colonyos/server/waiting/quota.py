@@ -1,7 +1,5 @@
 """Limits that all callers share."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 
 from velocity.py.colonyos.server.protocol.errors import RequestError

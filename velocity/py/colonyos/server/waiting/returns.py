@@ -1,7 +1,5 @@
 """Requeues the processes that were claimed for clients that have gone."""
 
-from __future__ import annotations
-
 import threading
 from concurrent.futures import ThreadPoolExecutor
 

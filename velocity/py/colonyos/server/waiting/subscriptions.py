@@ -1,12 +1,9 @@
 """Queues the processes that enter a state, for those who have subscribed to it."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Iterator
 from contextlib import contextmanager
 from http import HTTPStatus
-from typing import TypeVar
 
 from velocity._core.document import Document
 from velocity.py.colonyos.constants import WAITING
@@ -14,9 +11,6 @@ from velocity.py.colonyos.server.protocol.errors import RequestError
 from velocity.py.colonyos.server.waiting.feed import Feed, FeedCallbacks
 from velocity.py.colonyos.server.waiting.waits import Wait
 from velocity.py.records.change_event import ChangeEvent
-
-K = TypeVar("K")
-S = TypeVar("S")
 
 QUEUED_MAX = 10_000  # processes per subscription
 REMEMBERED_MAX = 50_000  # transitions, to recognize the changes that are none
@@ -146,7 +140,7 @@ def _topic(event: ChangeEvent) -> Topic | None:
 
 
 @contextmanager
-def _registered(groups: dict[K, set[S]], key: K, subscriber: S) -> Iterator[None]:
+def _registered[K, S](groups: dict[K, set[S]], key: K, subscriber: S) -> Iterator[None]:
     groups.setdefault(key, set()).add(subscriber)
     try:
         yield

@@ -1,7 +1,5 @@
 """Waits on the event loop, which end at a timeout, in an outage or at shutdown."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from contextlib import contextmanager

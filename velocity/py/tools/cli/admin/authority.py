@@ -3,11 +3,9 @@
 It uses `cryptography`, because Python's `ssl` module cannot create certificates.
 """
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Sequence
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
 from cryptography import x509
@@ -51,7 +49,7 @@ class KeyPair(NamedTuple):
 
     @property
     def has_expired(self) -> bool:
-        return self.certificate.not_valid_after_utc < datetime.now(timezone.utc)
+        return self.certificate.not_valid_after_utc < datetime.now(UTC)
 
     def others_in(self, bundle: bytes) -> bytes:
         """Return the other certificates of a PEM bundle."""
@@ -66,7 +64,7 @@ def load_pair(bundle: bytes, key_pem: bytes) -> KeyPair:
         for certificate in x509.load_pem_x509_certificates(bundle):
             if certificate.public_key() == key.public_key():
                 return KeyPair(key, certificate)
-    except (TypeError, ValueError, UnsupportedAlgorithm):
+    except TypeError, ValueError, UnsupportedAlgorithm:
         raise ValueError("they must be a PEM certificate and an unencrypted PEM key") from None
     raise ValueError("the key does not belong to the certificate")
 
@@ -131,7 +129,7 @@ def _extension(certificate: x509.Certificate, kind: type[x509.ExtensionType]) ->
 
 
 def _builder(subject: x509.Name, issuer: x509.Name, key: Any) -> x509.CertificateBuilder:
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     return (
         x509.CertificateBuilder()
         .subject_name(subject)

@@ -1,7 +1,5 @@
 """The commands backup, restore and repair."""
 
-from __future__ import annotations
-
 import argparse
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The cluster command: membership, repair and certificates."""
 
-from __future__ import annotations
-
 import argparse
 import os
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The commands compact and verify."""
 
-from __future__ import annotations
-
 import argparse
 from typing import Any
 

@@ -3,15 +3,13 @@
 It uses only options that OpenSSL and LibreSSL share. Private keys pass through pipes, not files.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import re
 import secrets
 import subprocess
 import tempfile
 from collections.abc import Sequence
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import NamedTuple
 
@@ -65,7 +63,7 @@ class KeyPair(NamedTuple):
         from ssl import cert_time_to_seconds
 
         end = _openssl("x509 -noout -enddate", self.certificate_pem).decode().partition("=")[2]
-        return cert_time_to_seconds(end.strip()) < datetime.now(timezone.utc).timestamp()
+        return cert_time_to_seconds(end.strip()) < datetime.now(UTC).timestamp()
 
     def others_in(self, bundle: bytes) -> bytes:
         """Return the other certificates of a PEM bundle."""
@@ -131,7 +129,7 @@ def _request(name: str, key: bytes) -> bytes:
 
 def _signed(request: bytes, extensions: list[str], key: bytes, issuer: bytes = b"") -> bytes:
     """Sign with `ca`, the only subcommand that can backdate a certificate in all versions."""
-    start = datetime.now(timezone.utc) - CLOCK_SKEW
+    start = datetime.now(UTC) - CLOCK_SKEW
     signer = "-cert issuer" if issuer else "-selfsign"
     return _openssl(
         "ca -batch -notext -preserveDN -config settings -in request -keyfile /dev/stdin "

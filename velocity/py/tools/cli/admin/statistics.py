@@ -1,7 +1,5 @@
 """The commands status and stats."""
 
-from __future__ import annotations
-
 import argparse
 import json
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """The top command: a live view of a database's activity."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import shutil
@@ -158,7 +156,7 @@ def _collections(db: VelocityDB) -> dict[str, dict[str, int]]:
                 "documents": collection._estimated_count(),
                 "changes": collection.change_count,
             }
-        except (NotFoundError, UnavailableError):
+        except NotFoundError, UnavailableError:
             continue  # just dropped, or the cluster has lost its majority
     return collections
 

@@ -1,7 +1,5 @@
 """Registers the colonyos command and its actions."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from velocity.py.tools.cli.colonyos import importing, serving

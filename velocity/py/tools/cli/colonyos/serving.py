@@ -1,7 +1,5 @@
 """The action `colonyos serve`: what `velocity serve` does, and the ColonyOS API on top of it."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 from importlib.util import find_spec

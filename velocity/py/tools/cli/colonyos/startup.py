@@ -1,7 +1,5 @@
 """Starts a ColonyOS server. It checks the settings and binds the port before it creates a file."""
 
-from __future__ import annotations
-
 import argparse
 import gc
 import logging

@@ -7,15 +7,14 @@ import os
 import re
 from collections.abc import Callable
 from contextlib import suppress
-from datetime import timezone, tzinfo
-from typing import TYPE_CHECKING, TypeVar
+from datetime import UTC, tzinfo
+from typing import TYPE_CHECKING
 
 from velocity.py.tools.formats.errors import InputError
 
 if TYPE_CHECKING:
     from velocity.py.colonyos.server.settings import ServerSettings
 
-T = TypeVar("T")
 
 NUMBER_MAX = 10**10  # of seconds or milliseconds
 LOCAL_ZONE = "/etc/localtime"
@@ -82,7 +81,7 @@ def host_name(text: str) -> str:
     return host
 
 
-def _read(parse: Callable[[str], T], *names: str) -> T | None:
+def _read[T](parse: Callable[[str], T], *names: str) -> T | None:
     """Parse the first of the variables that is set."""
     for name in names:
         if text := os.environ.get(name):
@@ -136,14 +135,14 @@ def _zone() -> tzinfo:
     text = os.environ.get("TZ")
     name = LOCAL_ZONE if text is None else text.removeprefix(":")
     if name in ("", "UTC", "UTC0"):
-        return timezone.utc
+        return UTC
     with suppress(OSError, KeyError, ValueError):
         if not os.path.isabs(name):
             return ZoneInfo(name)
         with open(name, "rb") as file:
             return ZoneInfo.from_file(file)
     if name == LOCAL_ZONE:
-        return timezone.utc
+        return UTC
     raise InputError(
         f"TZ must be a time zone such as Europe/Stockholm, got {text!r:.80}. "
         "If the name is correct, install the package tzdata"

@@ -1,7 +1,5 @@
 """The argument parser: argparse with options in any position and short errors with suggestions."""
 
-from __future__ import annotations
-
 import argparse
 import re
 import sys

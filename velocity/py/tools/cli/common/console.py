@@ -1,7 +1,5 @@
 """Messages on stderr, confirmations and the progress bar."""
 
-from __future__ import annotations
-
 import sys
 import time
 

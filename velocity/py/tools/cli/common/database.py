@@ -1,7 +1,5 @@
 """Opens or connects to the database that a command's options specify."""
 
-from __future__ import annotations
-
 import argparse
 import re
 import warnings
@@ -81,7 +79,7 @@ def through_owner(path: str, token: str | None) -> VelocityDB | None:
     address = socket_of(path)
     try:
         connected_to(address, TIMEOUT).close()
-    except (OSError, ConfigError):  # or the path is too long for a socket
+    except OSError, ConfigError:  # or the path is too long for a socket
         return None
     try:
         db = connect(address.text, timeout=TIMEOUT, token=token)
@@ -190,7 +188,7 @@ def _is_missing_on_node(db: VelocityDB, name: str) -> bool:
     try:
         db.cluster.members()
         db.collection(name)  # unlike `in`, this finds a local collection without a majority
-    except (NotFoundError, UnavailableError):  # only an unknown name requires a majority
+    except NotFoundError, UnavailableError:  # only an unknown name requires a majority
         return True
     except VelocityError:  # not a node
         return False

@@ -4,8 +4,6 @@ JSON has only one notation for numbers, so the field determines the type. `_Fiel
 the rule, and the rest of this module finds the field that each number is meant for.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The groups in which `velocity --help` and the shell list the commands."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from velocity.py.tools.cli.common.arguments import Parser

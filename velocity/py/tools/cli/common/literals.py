@@ -1,7 +1,5 @@
 """Parses JSON arguments, and keeps the digits of their numbers for fields that hold decimals."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Numbers as people read them."""
 
-from __future__ import annotations
-
 
 def human_size(size: float) -> str:
     """Format a number of bytes with a binary unit, such as "1.5 MiB"."""

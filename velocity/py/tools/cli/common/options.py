@@ -1,7 +1,5 @@
 """Registers commands, and the options that several commands share."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import textwrap

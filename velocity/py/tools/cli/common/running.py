@@ -1,7 +1,5 @@
 """Runs a parsed command, and converts its errors to exit codes."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import signal

@@ -1,7 +1,5 @@
 """Combines the settings of a command: flags over config file over environment over defaults."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

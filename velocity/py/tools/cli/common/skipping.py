@@ -1,7 +1,5 @@
 """The option and the report of the commands that apply the Raft log of a stopped node."""
 
-from __future__ import annotations
-
 import argparse
 import re
 from typing import Any

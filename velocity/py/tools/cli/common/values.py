@@ -1,7 +1,5 @@
 """Values on the command line: read from JSON, and printed as JSON or as the rows of a table."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

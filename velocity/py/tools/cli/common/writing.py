@@ -1,7 +1,5 @@
 """Opens the database and the collections for a command that writes documents."""
 
-from __future__ import annotations
-
 import argparse
 from contextlib import suppress
 

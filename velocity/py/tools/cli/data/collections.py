@@ -1,7 +1,5 @@
 """The commands collections, migrate-types, rename and drop."""
 
-from __future__ import annotations
-
 import argparse
 from typing import Any
 

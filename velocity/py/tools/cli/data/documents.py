@@ -1,7 +1,5 @@
 """The commands get, put, delete and scan."""
 
-from __future__ import annotations
-
 import argparse
 from typing import Any
 

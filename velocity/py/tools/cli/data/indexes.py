@@ -1,7 +1,5 @@
 """The index command: lists, creates and drops indexes."""
 
-from __future__ import annotations
-
 import argparse
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The commands find, count and aggregate."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 from typing import Any

@@ -1,7 +1,5 @@
 """The actions of the queue command that write."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Callable, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """The parts that the actions of the queue command share."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """The queue command, and its actions that only read."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

@@ -1,7 +1,5 @@
 """The search command: full-text search."""
 
-from __future__ import annotations
-
 import argparse
 import re
 from typing import Any

@@ -1,7 +1,5 @@
 """How commands select documents: by an id, or by a filter."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Mapping, Sequence
 from typing import Any

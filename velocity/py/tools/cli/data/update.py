@@ -1,7 +1,5 @@
 """The update command: changes one document, or all that match a filter."""
 
-from __future__ import annotations
-
 import argparse
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The watch command: prints the changes of a collection as they happen."""
 
-from __future__ import annotations
-
 import argparse
 import select
 import sys

@@ -1,7 +1,5 @@
 """The options of serve that make the process a cluster node."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """The options of the commands that run a server, and the database settings that they give."""
 
-from __future__ import annotations
-
 import argparse
 import math
 import os

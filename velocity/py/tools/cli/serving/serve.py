@@ -1,7 +1,5 @@
 """The serve command: makes a database available to other processes."""
 
-from __future__ import annotations
-
 import argparse
 import shlex
 from typing import Any

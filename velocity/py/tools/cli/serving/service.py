@@ -1,7 +1,5 @@
 """A served database or cluster node in this process, from startup to shutdown."""
 
-from __future__ import annotations
-
 import argparse
 import logging
 import os

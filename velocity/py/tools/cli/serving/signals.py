@@ -1,7 +1,5 @@
 """The signals that stop a server or reload its certificates and grants."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

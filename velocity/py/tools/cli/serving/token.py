@@ -1,7 +1,5 @@
 """The token command: generates a client's token, and the grant that a server needs for it."""
 
-from __future__ import annotations
-
 import argparse
 import json
 from typing import Any

@@ -1,7 +1,5 @@
 """The worker command: runs a function of the user's for each job of a queue."""
 
-from __future__ import annotations
-
 import argparse
 import math
 import sys

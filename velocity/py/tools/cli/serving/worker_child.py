@@ -1,7 +1,5 @@
 """A child of the worker command: loads the handler and its queue, and runs jobs."""
 
-from __future__ import annotations
-
 import argparse
 import logging
 import os
@@ -14,7 +12,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from types import ModuleType
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 from velocity._core.errors import UnavailableError, VelocityError
 from velocity.py.api.database import VelocityDB
@@ -36,10 +34,7 @@ from velocity.py.tools.cli.common.running import run_command
 from velocity.py.tools.cli.common.settings import Settings
 from velocity.py.tools.formats.errors import InputError
 
-T = TypeVar("T")
-
 DEFAULT_MODE = "memory-first"  # as for velocity.open: all processes of a directory must agree
-W = TypeVar("W", bound=Worker)
 
 
 def main(*arguments: int) -> NoReturn:
@@ -114,7 +109,9 @@ class _Handlers:
                 await worker.run(signals=True)
 
     @contextmanager
-    def _workers(self, kind: Callable[..., W], worked: Any, queue: Queue) -> Iterator[Iterator[W]]:
+    def _workers[W: Worker](
+        self, kind: Callable[..., W], worked: Any, queue: Queue
+    ) -> Iterator[Iterator[W]]:
         """Provide a worker for each assignment. Signals between two of them also stop the next."""
         options, supervised = self._options, self._supervised
 
@@ -132,7 +129,7 @@ class _Handlers:
             yield map(worker_for, supervised.assignments(queue, options.topic))
 
 
-def _when_available(call: Callable[[], T]) -> T:
+def _when_available[T](call: Callable[[], T]) -> T:
     """A worker may start before its server. A signal ends the wait."""
     outage = Outage("open the queue")
     while True:

@@ -1,7 +1,5 @@
 """The command copy."""
 
-from __future__ import annotations
-
 import argparse
 import logging
 import os

@@ -1,7 +1,5 @@
 """The options of the import command."""
 
-from __future__ import annotations
-
 import argparse
 import re
 from typing import Any

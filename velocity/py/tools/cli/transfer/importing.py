@@ -1,7 +1,5 @@
 """The import command: stores export records or plain documents from a file."""
 
-from __future__ import annotations
-
 import argparse
 import gc
 import os

@@ -1,7 +1,5 @@
 """The bench command: measures basic operations on this machine."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import math
@@ -110,7 +108,7 @@ def _load_results(path: str) -> Results:
         return {str(name): float(speed) for name, speed in results.items()}
     except OSError as error:
         raise InputError(f"{path}: {error.strerror}") from None
-    except (ValueError, TypeError, AttributeError):
+    except ValueError, TypeError, AttributeError:
         raise InputError(f"{path}: not a results file written by velocity bench --save") from None
 
 

@@ -1,7 +1,5 @@
 """The completion command: generates completion scripts for bash, zsh and fish with shtab."""
 
-from __future__ import annotations
-
 import argparse
 import shlex
 from typing import Any

@@ -1,7 +1,5 @@
 """The demo command, which runs velocity.py.tools.demo."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 from contextlib import redirect_stdout

@@ -1,7 +1,5 @@
 """The shell command: runs the other commands on one database, from a prompt or from a pipe."""
 
-from __future__ import annotations
-
 import argparse
 import time
 from collections.abc import Callable, Iterator

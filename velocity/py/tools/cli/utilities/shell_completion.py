@@ -1,7 +1,5 @@
 """Tab completion in the shell: commands, options, operators, and names from the database."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import re
@@ -52,7 +50,7 @@ class Completions:
         word = before.pop() if is_typing else Word(len(text), "")
         try:
             choices = set(self._choices([_bare(each.text) for each in before], word))
-        except (VelocityError, InputError):  # running the command will report it
+        except VelocityError, InputError:  # running the command will report it
             return []
         return sorted(each for each in choices if each.name.isprintable())
 

@@ -1,7 +1,5 @@
 """The shell's history file. It has a command per line, and its further lines start with a tab."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """The shell's line editor, on prompt_toolkit."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 

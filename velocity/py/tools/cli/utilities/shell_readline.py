@@ -1,7 +1,5 @@
 """The shell's line editor on readline, for when prompt_toolkit is unavailable."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from velocity.py.tools.cli.utilities.shell_completion import Completions

@@ -1,7 +1,5 @@
 """The syntax of the shell: bare words, quoted strings, and JSON values that may span lines."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """The simulate command: runs a simulated cluster with injected faults and checks its invariants."""
 
-from __future__ import annotations
-
 import argparse
 from collections import Counter
 from typing import Any

@@ -1,7 +1,5 @@
 """The endpoints that change a queue. The body of each request is a JSON object."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from functools import partial

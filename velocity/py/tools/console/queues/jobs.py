@@ -1,7 +1,5 @@
 """Jobs as the console and the command line show them. Only JSON is decoded, and never a pickle."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import suppress

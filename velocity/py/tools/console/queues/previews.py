@@ -1,7 +1,5 @@
 """The start of a job's values as valid JSON, which the browser can parse and format."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Recorder: keeps the history of queues and their topics, in bounded time and memory."""
 
-from __future__ import annotations
-
 import threading
 import time
 from contextlib import suppress

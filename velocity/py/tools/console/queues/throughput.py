@@ -4,8 +4,6 @@ A done job is usually removed at once, so no query can count it. Its removal has
 stream, and is a completion if the job was held. The meter therefore remembers the held jobs.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """The endpoints that read one queue."""
 
-from __future__ import annotations
-
 import sys
 from dataclasses import replace
 from itertools import islice

@@ -1,7 +1,5 @@
 """Converts the columns that the core declines in `put_arrow`, by the rules of an import."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime, tzinfo
 from functools import partial
@@ -92,7 +90,7 @@ class ConvertedStream:
         declined = batch.select(self._declined)
         try:
             return list(map(self._encoded, self._converts.values(), declined.columns))
-        except (InputError, SchemaError):
+        except InputError, SchemaError:
             self._reject_first_invalid(declined, before)
             raise
 

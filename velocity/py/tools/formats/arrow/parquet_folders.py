@@ -3,8 +3,6 @@
 A subdirectory named `year=2024` gives the rows below it the field `year`.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Reads Parquet and Arrow (also Feather) files, through pyarrow."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Callable, Container, Iterable, Iterator
@@ -233,7 +231,7 @@ def _range_index(
         name = described["name"]
         index = range(described["start"], described["stop"], described["step"])
         length = len(index)
-    except (TypeError, LookupError, ValueError, OverflowError, RecursionError):
+    except TypeError, LookupError, ValueError, OverflowError, RecursionError:
         return "", range(0)  # not written by pandas, or the index is a column
     if name is None:
         if not length or index == range(length):

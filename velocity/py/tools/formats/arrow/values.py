@@ -1,10 +1,8 @@
 """Converts Arrow arrays to field values, and reports the columns whose values change."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable, Iterable, Iterator
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from itertools import islice
 from typing import Any
@@ -116,8 +114,8 @@ class Converters:
         pyarrow = self._pyarrow
         try:
             zone = pyarrow.scalar(0, pyarrow.timestamp("s", name)).as_py().tzinfo
-        except (pyarrow.ArrowException, ImportError, LookupError, OSError, ValueError):
-            zone = timezone.utc
+        except pyarrow.ArrowException, ImportError, LookupError, OSError, ValueError:
+            zone = UTC
             self.notes.add(f"column {path!r} has the unknown time zone {name!r:.80}. UTC is used")
         epoch, local = datetime(1970, 1, 1, tzinfo=zone), zone.fromutc
 

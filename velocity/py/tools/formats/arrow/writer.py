@@ -1,7 +1,5 @@
 """Writes Parquet and Arrow files, through pyarrow."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import date, timezone
 from decimal import Decimal

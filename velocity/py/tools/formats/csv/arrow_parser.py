@@ -1,7 +1,5 @@
 """Parses the regular parts of a delimited file with pyarrow, with the same result as without it."""
 
-from __future__ import annotations
-
 import re
 import resource
 from collections.abc import Sequence

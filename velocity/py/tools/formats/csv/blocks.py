@@ -1,7 +1,5 @@
 """Consecutive rows of a delimited file, held as columns."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from itertools import compress, count

@@ -1,7 +1,5 @@
 """Reads the rows below the header of a delimited file, in blocks."""
 
-from __future__ import annotations
-
 import io
 import re
 from collections import Counter

@@ -1,7 +1,5 @@
 """Detects how a delimited file separates and quotes its cells."""
 
-from __future__ import annotations
-
 import csv
 import io
 import re

@@ -4,8 +4,6 @@ A number such as 1.234 and a date such as 03/04/2024 mean different things in di
 If the file does not resolve the ambiguity, the user must pass an option.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple

@@ -4,8 +4,6 @@ The file is read at least twice: first to infer the column types from all rows, 
 them. An ambiguity is therefore found before the first document is returned.
 """
 
-from __future__ import annotations
-
 import codecs
 import io
 import json

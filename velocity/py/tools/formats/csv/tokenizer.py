@@ -1,7 +1,5 @@
 """Splits delimited text into pieces of complete lines, and those into rows, in bounded memory."""
 
-from __future__ import annotations
-
 import csv
 import io
 import re

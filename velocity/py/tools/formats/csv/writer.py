@@ -1,7 +1,5 @@
 """Writes CSV and TSV files, and warns of values that import would read differently."""
 
-from __future__ import annotations
-
 import io
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The sheets, number formats and stored cells of an xls file (up to Excel 2003), through xlrd."""
 
-from __future__ import annotations
-
 import io
 import struct
 from collections.abc import Iterator
@@ -95,7 +93,7 @@ class BinaryWorkbook:
 def _reporting_corruption() -> Iterator[None]:
     try:
         yield
-    except (InputError, MemoryError):
+    except InputError, MemoryError:
         raise
     except Exception as error:  # xlrd validates little, so any type of error occurs
         reason = str(error) or "invalid structure"

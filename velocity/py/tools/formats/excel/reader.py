@@ -1,7 +1,5 @@
 """Reads a sheet of an Excel workbook, whose number formats mark dates, durations and codes."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterator
@@ -202,7 +200,7 @@ class NumberFormat:
             return None
         try:
             return self.shown(self._from_excel(serial, self._epoch, self._is_duration))
-        except (OverflowError, ValueError):
+        except OverflowError, ValueError:
             return None
 
     def shown(self, value: Any) -> Any:

@@ -1,7 +1,5 @@
 """Converts the rows of a spreadsheet, whose cells have types, to documents."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, islice

@@ -5,8 +5,6 @@ corrupts escaped text, and has no limits. Nor is python-calamine, which omits nu
 long integers, and allocates the whole rectangle around a sheet's cells.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 import zlib

@@ -1,7 +1,5 @@
 """Writes Excel workbooks, through openpyxl."""
 
-from __future__ import annotations
-
 import math
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Recognizes text that looks like amounts or dates, and finds the options that convert it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from contextlib import suppress

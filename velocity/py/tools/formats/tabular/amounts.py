@@ -1,7 +1,5 @@
 """Separates the number of an amount such as -$1,800.00 from its currency."""
 
-from __future__ import annotations
-
 import re
 
 # A list, because any three letters would also match codes such as INV 1001.

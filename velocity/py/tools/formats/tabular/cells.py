@@ -1,7 +1,5 @@
 """Classifies and converts the text of a single cell."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from datetime import date, datetime

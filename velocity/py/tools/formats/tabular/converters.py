@@ -1,7 +1,5 @@
 """Converts the text of a cell to the type of its column."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from datetime import date, datetime, time
@@ -83,7 +81,7 @@ class Converter:
         """Raises InputError."""
         try:
             return self._convert(cell)
-        except (ValueError, KeyError):
+        except ValueError, KeyError:
             if self._format:
                 raise self._mismatch(cell, f". Its format is {self._format!r}", "a date") from None
             other = f". Use {option('date_format')} for other notations" * (

@@ -1,16 +1,14 @@
 """The formats of --date-format, in the notation of strptime."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 from velocity.py.tools.formats.errors import InputError
 from velocity.py.tools.formats.spelling import option
 
 _TEXT_MAX = 100
-_EXAMPLE = datetime(2001, 11, 23, 14, 35, 46, tzinfo=timezone.utc)
+_EXAMPLE = datetime(2001, 11, 23, 14, 35, 46, tzinfo=UTC)
 _PARTS = re.compile(
     r"\w{1,9}([-/., 年년]+)\w{1,9}([-/., 月월]+)\d{1,4}([.日일]?)(?:(T|,? )\d.*)?", re.ASCII
 )
@@ -37,7 +35,7 @@ def checked_format(format: str) -> str:
         )
     try:
         is_valid = used & set("YyG") and parse(_EXAMPLE.strftime(format), format).month == 11
-    except (ValueError, re.error):
+    except ValueError, re.error:
         is_valid = False
     if not is_valid:
         raise InputError(

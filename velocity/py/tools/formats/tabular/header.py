@@ -4,8 +4,6 @@ A row is skipped only if there is evidence that it is not data. Where the header
 two rows, the user must pass --header-row.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from itertools import pairwise

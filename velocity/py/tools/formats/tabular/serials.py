@@ -1,7 +1,5 @@
 """Recognizes spreadsheet dates that have lost their format, and so have become numbers."""
 
-from __future__ import annotations
-
 import re
 from datetime import date, timedelta
 

@@ -1,7 +1,5 @@
 """Recognizes a row of totals at the end of a table."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Sequence
