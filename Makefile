@@ -1,5 +1,5 @@
-# All targets use the virtual environment .venv, created from PYTHON (3.10 or newer). They require
-# a C compiler. The core is built in place, incrementally.
+# All targets use the virtual environment .venv, created from PYTHON (3.15 or newer). They require
+# a C23 compiler, which CC selects. The core is built in place, incrementally.
 
 PYTHON ?= python3
 VENV := .venv
@@ -21,16 +21,16 @@ quietly = output=$$($(1) 2>&1) || { printf '%s\n' "$$output" >&2; exit 1; }
 # Container images often set this. Each of the tests' many interpreters would recompile the package.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: build demo cluster-demo sharded-demo colonyos-demo test test-all test-sharded large-copy large-workflow test-workers test-integrations conformance handles crash debug asan tsan oldest newest freethreaded coverage analyze fuzz soak soak-frameworks soak-workers soak-cluster replacing procedures upgrade simulate bench lint portability docs pins wheel sdist clean
+.PHONY: build demo cluster-demo sharded-demo colonyos-demo test test-all test-sharded large-copy large-workflow test-workers test-integrations conformance handles crash debug asan tsan newest freethreaded coverage analyze fuzz soak soak-frameworks soak-workers soak-cluster replacing procedures upgrade simulate bench lint portability docs pins wheel sdist clean
 
 build: $(VENV)/.base
 	@VELOCITY_BUILD=$(VELOCITY_BUILD) $(PY) setup.py -q build_ext --inplace -j $(JOBS)
 
 $(VENV)/.base: pyproject.toml $(PINS)
-	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 10) and "Python 3.10 or newer is required")'
+	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 15) and "Python 3.15 or newer is required. Set PYTHON to it")'
 	@echo "Installing the build tools in $(VENV)."
 	@$(call quietly,$(PYTHON) -m venv $(VENV))
-	@$(call quietly,$(PIP_INSTALL) --no-compile pip setuptools cython cyclonedx-python-lib)
+	@$(call quietly,$(PIP_INSTALL) --no-compile pip setuptools cython)
 	@$(call quietly,$(INSTALL) .)
 	@touch $@
 
@@ -137,7 +137,7 @@ crash: build $(VENV)/.test
 		--crash-states=100000 --crash-calls=all $(ARGS)
 
 # Runs the tests on a special build of the core, in a copy of the tree. See docs/internals/testing.md.
-debug asan oldest newest freethreaded:
+debug asan newest freethreaded:
 	tools/test-build.sh $@ $(ARGS)
 
 # Reports which lines of the C sources the tests run, in build/coverage-report.
@@ -185,20 +185,11 @@ replacing: build $(VENV)/.test build/porcupine
 procedures: build $(VENV)/.test
 	$(PYTEST) tests/cluster tests/procedures -m slow $(ARGS)
 
-# Upgrades clusters of each earlier release under load, and shares queues with 0.2.0. Requires the
-# git history.
-COMMIT_0.1.0 := da95c57
-COMMIT_0.2.0 := e8932e9
-COMMIT_0.3.0 := 5e9a881e
-upgrade: build $(VENV)/.test $(VENV)/.mongodb $(patsubst %,build/release-%/.built,0.1.0 0.2.0 0.3.0)
-	VELOCITY_OLD_PYTHON=$(CURDIR)/build/release-0.1.0/.venv/bin/python \
-	VELOCITY_0_2_PYTHON=$(CURDIR)/build/release-0.2.0/.venv/bin/python \
-	VELOCITY_0_3_PYTHON=$(CURDIR)/build/release-0.3.0/.venv/bin/python \
-		$(PYTEST) tests/procedures/test_rolling_upgrade.py tests/procedures/test_old_queue_clients.py \
-		tests/procedures/test_old_native_types.py tests/procedures/test_old_placement.py \
-		tests/procedures/test_old_workflows.py $(ARGS)
-	VELOCITY_0_2_PYTHON=$(CURDIR)/build/release-0.2.0/.venv/bin/python \
-		$(SHARDED) tests/mongodb/test_old_clients.py $(ARGS)
+# Upgrades a cluster of the previous release under load. Requires the git history.
+COMMIT_0.4.0 := 3fe6edc2
+upgrade: build $(VENV)/.test build/release-0.4.0/.built
+	VELOCITY_OLD_PYTHON=$(CURDIR)/build/release-0.4.0/.venv/bin/python \
+		$(PYTEST) tests/procedures/test_rolling_upgrade.py $(ARGS)
 
 # A debug build, because it compiles faster.
 build/release-%/.built: | $(VENV)/.base

@@ -20,7 +20,7 @@ import sysconfig
 import time
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor, as_completed
-from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
@@ -29,6 +29,9 @@ if sys.platform in ("win32", "cygwin", "msys"):
         "VelocityDB does not support Windows. Install it in WSL 2, which runs Linux on Windows: "
         "https://learn.microsoft.com/windows/wsl/install"
     )
+REQUIRED = re.search(r'requires-python = ">=(.*)"', Path("pyproject.toml").read_text())[1]
+if sys.version_info < tuple(map(int, REQUIRED.split("."))):
+    sys.exit(f"VelocityDB requires Python {REQUIRED} or newer, got {sys.version.split()[0]}")
 
 import Cython
 from setuptools import Extension, setup
@@ -92,7 +95,6 @@ EXTENSIONS = {
 TESTING = "velocity._core.testing."  # built in the source tree only, never into a wheel
 # Their Cython code runs in every call.
 HOT = ("velocity._core.engine", "velocity._core.document", "velocity._core.instances")
-DEVELOPMENT_EXTRAS = {"bench", "dev", "docs", "libraries", "peers", "test"}
 
 
 class Profile(NamedTuple):
@@ -132,8 +134,9 @@ DIRECTIVES = {
     "boundscheck": BUILD == "debug",
     "wraparound": False,
 }
+C_STANDARD = "-std=gnu23"
 C_FLAGS = [
-    "-std=gnu2x",  # C23, in the spelling that GCC before 14 and Clang before 18 also accept
+    C_STANDARD,
     "-fvisibility=hidden",
     "-ffp-contract=off",  # fused multiply-add would round differently on Arm than on x86-64
     "-Wall",
@@ -247,7 +250,7 @@ class BuildCache:
         try:
             last = json.loads(record.read_text())
             self.digests[output] = digest(output)
-        except FileNotFoundError, ValueError:  # never built, or interrupted
+        except (FileNotFoundError, ValueError):  # never built, or interrupted
             return False
         return last["settings"] == settings and last["files"].items() <= self.digests.items()
 
@@ -303,6 +306,8 @@ class BuildExtensions(build_ext):
         def step() -> list[str]:
             subprocess.run([sys.executable, "-c", CYTHON, *arguments], check=True)
             code = Path(output).read_text("utf-8")
+            if DICT_GET.partition("(")[0] in code and DICT_GET not in code:
+                sys.exit(f"Cython {Cython.__version__} has changed dict.get. Update DICT_GET")
             Path(output).write_text(code.replace(DICT_GET, SAFE_DICT_GET), "utf-8")
             return Path(f"{output}.dep").read_text().split()
 
@@ -353,76 +358,29 @@ class BuildExtensions(build_ext):
 
 
 def compiler_version(command: list[str]) -> str:
+    """Return the compiler's version. Exit unless it supports C23."""
+    run = partial(subprocess.run, capture_output=True, text=True)
     try:
-        return subprocess.run([*command, "--version"], capture_output=True, text=True).stdout
+        version = run([*command, "--version"]).stdout
     except FileNotFoundError:
         sys.exit(f"The C compiler {command[0]} was not found. Install it, or set CC to another")
-
-
-def dependencies(distribution):
-    """Map each direct runtime dependency to its requirements, as (extra or "", requirement)."""
-    found = {}
-    groups = {"": distribution.install_requires, **distribution.extras_require}
-    for extra in sorted(groups.keys() - DEVELOPMENT_EXTRAS):
-        for requirement in groups[extra]:
-            name = re.match(r"[\w.-]+", requirement)[0]
-            if name != distribution.get_name():
-                found.setdefault(name, []).append((extra, requirement))
-    return found
-
-
-def sbom(distribution):
-    """Return the wheel's software bill of materials (SBOM) as CycloneDX JSON."""
-    from cyclonedx.model import bom, component, license  # only wheels need them
-    from cyclonedx.output.json import JsonV1Dot6
-    from packageurl import PackageURL
-
-    def part(name, version=None, **more):
-        url = PackageURL("pypi", name=name.lower(), version=version)
-        return component.Component(name=name, version=version, purl=url, bom_ref=str(url), **more)
-
-    root = part(
-        distribution.get_name(),
-        distribution.get_version(),
-        licenses=[license.DisjunctiveLicense(id="MIT")],
-    )
-    parts = [
-        part(
-            "Cython",
-            Cython.__version__,
-            description="its generated C code is compiled into the extensions",
-            licenses=[license.DisjunctiveLicense(id="Apache-2.0")],
+    probe = run([*command, C_STANDARD, "-E", "-xc", "-"], input="#include <stdckdint.h>\n")
+    if probe.returncode:
+        sys.exit(
+            f"{probe.stderr}The C compiler must support C23, but {command[0]} does not. "
+            "Install GCC 14, Clang 18, Xcode 16.3 or a later version, and set CC to it"
         )
-    ]
-    for name, uses in dependencies(distribution).items():
-        scope = "optional" if all(extra for extra, _ in uses) else "required"
-        description = ", ".join(
-            f"extra {extra}: {requirement}" if extra else f"runtime dependency: {requirement}"
-            for extra, requirement in uses
-        )
-        parts.append(part(name, description=description, scope=component.ComponentScope(scope)))
-    built = float(os.environ.get("SOURCE_DATE_EPOCH", time.time()))
-    header = bom.BomMetaData(component=root, timestamp=datetime.fromtimestamp(built, UTC))
-    document = bom.Bom(components=parts, metadata=header)
-    document.register_dependency(root, parts)
-    return JsonV1Dot6(document).output_as_string(indent=2)
+    return version
 
 
 class BuildWheel(bdist_wheel):
-    """Adds the SBOM to the wheel, at the location that PEP 770 specifies."""
+    """Keeps the modules of earlier builds that no longer exist out of the wheel."""
 
     def run(self) -> None:
         if not self.skip_build:
-            # Otherwise the wheel would contain the modules of earlier builds that no longer exist.
             library = self.get_finalized_command("build").build_lib
             shutil.rmtree(Path(library, "velocity"), ignore_errors=True)
         super().run()
-
-    def write_wheelfile(self, wheelfile_base, *args, **more):
-        super().write_wheelfile(wheelfile_base, *args, **more)
-        directory = Path(wheelfile_base, "sboms")
-        directory.mkdir()
-        Path(directory, "velocitydb.cdx.json").write_text(sbom(self.distribution), "utf-8")
 
 
 setup(

@@ -10,15 +10,11 @@ import re
 import subprocess
 import sys
 import tempfile
+import tomllib
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from itertools import groupby, zip_longest
 from pathlib import Path
-
-if sys.version_info >= (3, 11):
-    import tomllib
-else:
-    import tomli as tomllib
 
 ROOT = Path(__file__).resolve().parents[1]
 PYPROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
@@ -40,8 +36,8 @@ TARGETS = [
 ]
 FREE_THREADED = r"cp\d+t-"
 # The exceptions, with patterns of their targets. docs/reference/platforms.md lists them.
-PACKAGES_FROM_SOURCE = {"cryptography": "cp315t-macosx_x86_64", "pysyncobj": ".", "pymongo": "musl"}
-EXTRAS_WITHOUT_WHEELS = {"postgres": FREE_THREADED, "search": f"{FREE_THREADED}|cp310-musl"}
+PACKAGES_FROM_SOURCE = {"cryptography": "macosx_x86_64", "pysyncobj": ".", "pymongo": "musl"}
+EXTRAS_WITHOUT_WHEELS = {"postgres": FREE_THREADED, "search": FREE_THREADED}
 
 
 def matching(exceptions: dict[str, str], target: str) -> set[str]:

@@ -1,23 +1,20 @@
 # shellcheck shell=bash disable=SC2034,SC2154
 # The stages of both .ci/gate and .ci/search. Each installs what it needs. The scripts define:
 #
-#   sample N      prints the option that selects the cases: one in N, or all
-#   pinned NAME   prints the variable that selects the packages: those of .ci/pins/NAME.txt, or any
+#   sample N   prints the option that selects the cases: one in N, or all
+#   pinned     prints the variable that selects the packages: the pinned ones, or any
 
 keep_going=true
 export PYTEST_ADDOPTS=--durations=20
 stages=(
     debug releases cluster procedures upgrade crash conformance conditions growth stalls container
-    replicated mongodb mongodb_shared asan tsan oldest freethreaded
+    replicated mongodb mongodb_shared asan tsan freethreaded
 )
 
 programs=(tools/with-{chromium,nginx,postgres,systemd}.sh)
 sharded=(env PYTHONPATH=tests tools/with-mongodb.sh .venv/bin/python -m support.mongodb)
-mongodb_tests=(tests/mongodb --ignore=tests/mongodb/test_old_clients.py)  # `make upgrade` runs that
 no_differential=--ignore=tests/conformance/test_differential.py  # in .ci/run and the search
 core_tests=(tests/{conformance,crash,embedded,fuzz,language,property,queues,regress,releases,served,stress,unit/core})
-# The extras in pyproject.toml omit packages that have no wheels for an interpreter.
-without_wheels='--expect-skip=could not import|is not installed|No module named'
 
 prepare() {
     run make build .venv/.dev "$@"
@@ -43,7 +40,7 @@ stage_cluster() {
 
 stage_procedures() {
     prepare
-    suite tests/procedures --ignore=tests/procedures/test_{rolling_upgrade,old_queue_clients,old_native_types,old_placement,old_workflows}.py
+    suite tests/procedures --ignore=tests/procedures/test_rolling_upgrade.py
 }
 
 stage_upgrade() {
@@ -98,7 +95,7 @@ stage_replicated() {
 stage_mongodb() {
     local dumps=tests/mongodb/test_dumps.py
     prepare
-    run "${sharded[@]}" "${pytest[@]}" "${mongodb_tests[@]}" --ignore=$dumps "$(sample 4)"
+    run "${sharded[@]}" "${pytest[@]}" tests/mongodb --ignore=$dumps "$(sample 4)"
     run "${sharded[@]}" "${pytest[@]}" $dumps
     run "${sharded[@]}" --logins "${pytest[@]}" tests/conformance tests/colonyos --backend=mongodb-read-write \
         "$(sample 64)"
@@ -121,13 +118,10 @@ stage_tsan() {
     run make tsan ARGS="-q $(sample 4)"
 }
 
-# The oldest CPython, with the lowest declared version of each dependency.
-stage_oldest() {
-    run "${programs[@]}" env "$(pinned oldest)" tools/test-build.sh oldest -q --modes=some "$(sample 4)"
-}
-
+# Its environment omits the extras whose packages have no wheels for that interpreter.
 stage_freethreaded() {
-    local tests=(env "$(pinned current)" tools/test-build.sh freethreaded -q "$without_wheels")
+    local without_wheels='--expect-skip=could not import|is not installed|No module named'
+    local tests=(env "$(pinned)" tools/test-build.sh freethreaded -q "$without_wheels")
     run "${programs[@]}" "${tests[@]}" --modes=some --ignore=tests/stress "$(sample 4)"
     run "${tests[@]}" tests/stress
 }

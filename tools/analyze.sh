@@ -4,7 +4,7 @@
 #
 #   tools/analyze.sh [FILE.c...]
 #
-# Environment: CLANG (clang), PYTHON (.venv/bin/python, for its headers).
+# Environment: CLANG (clang-22), PYTHON (.venv/bin/python, for its headers).
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -12,9 +12,9 @@ headers=$("${PYTHON:-.venv/bin/python}" -c 'import sysconfig; print(sysconfig.ge
 # Fails if the analyzer has a new finding in this file. Assertions tell it which paths are impossible.
 check() {
     local log new
-    if log=$("${CLANG:-clang}" --analyze --analyzer-output text-minimal \
+    if log=$("${CLANG:-clang-22}" --analyze --analyzer-output text-minimal \
         -Xclang -analyzer-config -Xclang mode=shallow,max-nodes=20000 \
-        -std=gnu2x -DVEL_DEBUG -Ivelocity/_core -isystem "$headers" -x c "$1" 2>&1); then
+        -std=gnu23 -DVEL_DEBUG -Ivelocity/_core -isystem "$headers" -x c "$1" 2>&1); then
         new=$(sed -n "s|.* warning: .*\[\(.*\)\]$|${1#velocity/_core/} \1|p" <<< "$log" |
             sort | comm -23 - <(sort tools/analyze.known))
         [ -n "$new" ] || return 0

@@ -8,10 +8,12 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 venv=$PWD/.venv copy=$PWD/build/arm prefix=$PWD/build/arm-python
-python=$prefix/bin/emulated
+python=$prefix/bin/emulated compiler=$PWD/build/arm-gcc/bin/aarch64-conda-linux-gnu-gcc
 install=("$venv/bin/uv" pip install -q --python "$python")
 
-tools/install-debian.sh qemu-user gcc-aarch64-linux-gnu libc6-dev-arm64-cross
+tools/install-debian.sh qemu-user libc6-arm64-cross
+# Debian's cross compiler lacks C23.
+tools/install-conda.sh arm-gcc gcc_impl_linux-aarch64=15.2.0
 tools/install-conda.sh arm-python --platform linux-aarch64 --no-pyc 'python=3.14.4=*_cp314t' libstdcxx
 # This script becomes sys.executable, so subprocesses need no binfmt_misc.
 cat > "$python" << END
@@ -19,16 +21,17 @@ cat > "$python" << END
 exec qemu-aarch64 -cpu neoverse-n1 -L /usr/aarch64-linux-gnu -0 "\$0" "$prefix/bin/python3" "\$@"
 END
 chmod +x "$python"
-"${install[@]}" setuptools cython cyclonedx-python-lib
+"${install[@]}" setuptools cython
 
 # The copy keeps its object files, so an unchanged core is not rebuilt.
 mkdir -p "$copy"
 rm -rf "$copy"/{velocity,dist}
 tar -cf - --exclude='*.so' --exclude=__pycache__ LICENSE README.md pyproject.toml setup.py velocity |
     tar -xf - -C "$copy"
+tools/allow-python-3.14.sh "$copy"
 cd "$copy"
 # Only setup.py is emulated. The compiler and Cython, which it starts, run natively.
-VELOCITY_BUILD=release CC=aarch64-linux-gnu-gcc "$python" - "$venv/bin/python" << END
+VELOCITY_BUILD=release CC=$compiler "$python" - "$venv/bin/python" << END
 import sys
 from setuptools import build_meta
 sys.executable = sys.argv[1]

@@ -22,7 +22,7 @@ CORE = ROOT / "velocity" / "_core"
 GENERATED = ROOT / "build" / "generated"
 TARGETS = ("x86_64-macos.11.0", "aarch64-macos.11.0", "x86_64-linux-musl", "aarch64-linux-musl")
 FLAGS = (
-    "-std=gnu2x",
+    "-std=gnu23",
     "-g0",
     "-O0",
     "-DCYTHON_USE_TYPE_SPECS=0",

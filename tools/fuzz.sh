@@ -6,8 +6,8 @@
 # SECONDS  CPU time per target (default: 60), so that a busy machine does not shorten a run
 # TARGET   name of a file in tests/fuzz, without .c (default: all except canary)
 #
-# Environment: CLANG (clang), PYTHON (.venv/bin/python, which `decode` embeds), JOBS (1, the number
-# of concurrent targets), VELOCITY_TEST_SEED (random).
+# Environment: CLANG (clang-22), PYTHON (.venv/bin/python, which `decode` embeds), JOBS (1, the
+# number of concurrent targets), VELOCITY_TEST_SEED (random).
 # The fuzzer must first find the deliberate bug in the canary target.
 # The seed corpus, tests/fuzz/corpus, is unpacked into build/fuzz/kept. New inputs are saved in
 # build/fuzz/corpus, and failing inputs in build/fuzz/found. See docs/internals/testing.md.
@@ -17,10 +17,10 @@ cd "$(dirname "$0")/.."
 seconds=${1:-60}
 shift $(($# > 0))
 targets=("$@")
-clang=${CLANG:-clang}
+clang=${CLANG:-clang-22}
 python=${PYTHON:-.venv/bin/python}
 out=build/fuzz
-flags=(-std=gnu2x -g -O1 -DVEL_DEBUG -fno-omit-frame-pointer -Wall -Wextra -Wno-unused-parameter
+flags=(-std=gnu23 -g -O1 -DVEL_DEBUG -fno-omit-frame-pointer -Wall -Wextra -Wno-unused-parameter
     -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all -Ivelocity/_core)
 core=(entropy files locks pages threads
     base buffer xxh3 lz value value_check value_compare value_lookup value_merge value_key
@@ -35,7 +35,7 @@ core=(entropy files locks pages threads
 codec=(pynames pycodec pydecimal pydecode pydict pyshape pytime)
 
 if ! command -v "$clang" > /dev/null; then
-    echo "fuzz: $clang not found. Install it (Debian: clang, libclang-rt-dev) or set CLANG" >&2
+    echo "fuzz: $clang not found. Install it (Debian: clang-22, libclang-rt-22-dev) or set CLANG" >&2
     exit 1
 fi
 if [ ${#targets[@]} -eq 0 ]; then

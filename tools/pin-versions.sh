@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Writes the pinned versions in .ci/pins. It keeps those that still meet the requirements.
+# Writes the pinned versions in .ci/pins/current.txt. It keeps those that still meet the requirements.
 #
 #   tools/pin-versions.sh [--upgrade | --upgrade-package NAME]
 set -euo pipefail
@@ -9,11 +9,7 @@ cd "$(dirname "$0")/.."
 "${PYTHON:-python3}" -m venv build/pins
 build/pins/bin/python -m pip --disable-pip-version-check install -q uv
 
-pin() {
-    tools/build-requirements.sh |
-        build/pins/bin/uv pip compile -q pyproject.toml - --output-file ".ci/pins/$1.txt" \
-            --python-version 3.10 --no-annotate --custom-compile-command "make pins" "${@:2}"
-}
-
-pin current --universal --extra dev,docs,libraries --group tools --group wheel-tests "$@"
-pin oldest --python-platform linux --resolution lowest-direct --extra test,search,libraries,mongodb "$@"
+tools/build-requirements.sh |
+    build/pins/bin/uv pip compile -q pyproject.toml - --output-file .ci/pins/current.txt \
+        --python-version 3.15 --universal --no-annotate --custom-compile-command "make pins" \
+        --extra dev,docs,libraries --group tools --group wheel-tests "$@"

@@ -17,7 +17,7 @@ data=$(mktemp -d -p "$([ -w /dev/shm ] && echo /dev/shm || echo "$out")")
 trap 'rm -rf "$data"' EXIT
 
 # -Wno-tsan: gcc warns at each fence that ThreadSanitizer does not model it.
-compiler=("${CC:-gcc}" -std=gnu2x -O1 -g1 -fsanitize=thread -fno-omit-frame-pointer -Wall -Wextra
+compiler=("${CC:-gcc}" -std=gnu23 -O1 -g1 -fsanitize=thread -fno-omit-frame-pointer -Wall -Wextra
     -Wno-unused-parameter -Wno-tsan -DVEL_DEBUG -DVEL_FREE_THREADED=1 -Ivelocity/_core)
 
 build() {

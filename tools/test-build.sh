@@ -7,11 +7,10 @@
 #               asan          debug, with AddressSanitizer, LeakSanitizer and UndefinedBehaviorSanitizer
 #               tsan          ThreadSanitizer
 #               coverage      debug, with gcov's counters
-#               oldest        debug, on the oldest CPython with the lowest versions of dependencies
-#               newest        debug, on the newest CPython
+#               newest        debug, with the newest version of each package
 #               freethreaded  debug, on CPython without the GIL
 #
-# The copy is in build/KIND and is updated on each run. The last three kinds have their own virtual
+# The copy is in build/KIND and is updated on each run. The last two kinds have their own virtual
 # environment (test-environment.sh). See docs/internals/testing.md.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -32,8 +31,6 @@ asan)
     # handle SIGSEGV, because a test expects that signal.
     export PYTHONMALLOC=malloc
     export ASAN_OPTIONS=detect_leaks=1:handle_segv=0:log_path=$copy/report:log_exe_name=1
-    # Before GCC 14, the runtime can misread glibc's thread-local blocks and crash in the leak check.
-    ASAN_OPTIONS+=:intercept_tls_get_addr=0
     # This also moves the redzones off the C stack, which greenlet copies.
     ASAN_OPTIONS+=:detect_stack_use_after_return=1
     export UBSAN_OPTIONS=halt_on_error=1:print_stacktrace=1
@@ -49,12 +46,12 @@ coverage)
     compiler+=" --coverage -fprofile-update=atomic -fprofile-exclude-files=build/generated"
     [ ! -d "$copy" ] || find "$copy" -name '*.gcda' -delete
     ;;
-oldest | newest | freethreaded)
+newest | freethreaded)
     export VELOCITY_DEBUG=1
     venv=$copy/.venv
     ;;
 *)
-    sed -n '2,15s/^# \{0,1\}//p' "$0" >&2
+    sed -n '2,14s/^# \{0,1\}//p' "$0" >&2
     exit 2
     ;;
 esac

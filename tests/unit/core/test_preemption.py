@@ -31,7 +31,7 @@ def run(*command):
 def program(tmp_path_factory):
     path = tmp_path_factory.mktemp("preemption") / "races"
     sources = [SUPPORT / "races.c", *(each for pattern in SOURCES for each in CORE.glob(pattern))]
-    flags = "-std=gnu2x", "-pthread", "-ffunction-sections", "-Wl,--gc-sections"
+    flags = "-std=gnu23", "-pthread", "-ffunction-sections", "-Wl,--gc-sections"
     run("cc", *flags, "-I", CORE, "-include", SUPPORT / "preempt.h", *sources, "-o", path)
     return path
 
