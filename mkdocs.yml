@@ -202,7 +202,6 @@ nav:
           - reference/api/exceptions.md
           - reference/api/operations.md
           - reference/api/backend.md
-      - reference/other-forms.md
       - reference/platforms.md
       - reference/glossary.md
       - changelog.md

@@ -8,8 +8,6 @@ import pytest
 
 import velocity
 from support.manual import ROOT, read_page
-from velocity.py.runtime.aliases import ALIASES
-from velocity.py.tools.cli.program import make_parser
 
 LINE_MAX = 130  # characters, without the targets of links
 CHANGELOG = read_page("CHANGELOG.md")
@@ -30,15 +28,6 @@ def test_required_actions_come_first():
 def test_the_current_version_is_the_newest_release():
     assert re.findall(r"^## (\d.*)", CHANGELOG, re.MULTILINE)[0] == velocity.__version__
     assert velocity.__version__ in read_page("SECURITY.md")
-
-
-def test_upgrading_lists_every_hidden_name():
-    hidden = set(ALIASES.values())
-    for parser in make_parser().commands.values():
-        accepted = {name for action in parser.arguments for name in action.option_strings}
-        hidden |= accepted - set(parser.visible_options)
-    section = UPGRADING.partition("### Old names and flags")[2]
-    assert [name for name in hidden if f"{name}`" not in section] == []
 
 
 def test_upgrading_lists_every_public_module():

@@ -1,14 +1,13 @@
 """The data that earlier releases stored in MongoDB or a third-party backend stays usable."""
 
-import runpy
 import shutil
-from pathlib import Path
 
 import pytest
 
 import velocity
 from support.releases.archives import each_store
 from support.releases.databases import ExpectedDatabase
+from support.releases.file_backend import FileBackend
 from support.waiting import DEADLINE
 from velocity.backend import register_backend
 
@@ -18,8 +17,7 @@ pytestmark = pytest.mark.slow
 @pytest.fixture(scope="session")
 def file_scheme():
     """The URL scheme of the backend that wrote the stores."""
-    program = Path(__file__).with_name("programs") / "third_party_backend.py"
-    register_backend("jsonfile", runpy.run_path(str(program))["FileBackend"])
+    register_backend("jsonfile", FileBackend)
     return "jsonfile"
 
 

@@ -14,11 +14,7 @@ import velocity
 from support.definitions import members, resolve
 from support.manual import ROOT
 
-PAGES = [
-    *sorted(ROOT.glob("docs/reference/api/*.md")),
-    ROOT / "docs/reference/other-forms.md",
-    ROOT / "docs/colonyos/api.md",
-]
+PAGES = [*sorted(ROOT.glob("docs/reference/api/*.md")), ROOT / "docs/colonyos/api.md"]
 ENTRY = re.compile(r"^- (?:The )?\[`([\w.]+)`\].*(?:\n  .*)*", re.MULTILINE)
 # Classes that are not exported, and the calls that return them. The pages omit their modules.
 RETURNED = {
@@ -29,15 +25,15 @@ RETURNED = {
     "velocity.py.monitoring.metrics.Metrics": "db.metrics",
     "velocity.py.server.serving.Server": "velocity.serve",
 }
-# The members that only other-forms.md names.
-OTHER_FORMS = {
+# The members that an entry omits.
+OMITTED = {
     "velocity.Collection": {"level"},
     "velocity.Config": {"engine_settings"},
     "velocity.Consistency": {"level", "of_level"},
-    "velocity.VelocityDB": {"query", "transact", *members(velocity.Collection)},
+    "velocity.VelocityDB": members(velocity.Collection),
 }
 # Pages whose classes repeat the methods of other classes, or are described on another page.
-NAMES_ONLY = {"api", "asyncio", "backend", "exceptions", "other-forms", "typed-collections"}
+NAMES_ONLY = {"api", "asyncio", "backend", "exceptions", "typed-collections"}
 
 
 def path_of(label: str) -> str:
@@ -63,7 +59,7 @@ def entry(path: str, page: Path) -> str:
     for each in re.findall(r"^ {4}(\w+):", attributes, re.MULTILINE):
         by_file.setdefault(definition.file, set()).add(each)
     for each, member in members(thing).items() if inspect.isclass(thing) else ():
-        if each not in OTHER_FORMS.get(path, ()):
+        if each not in OMITTED.get(path, ()):
             by_file.setdefault(member.file, set()).add(each)
     for file, names in by_file.items():
         link = f"[{file.name}]({os.path.relpath(file, page.parent)}): "

@@ -11,8 +11,6 @@ import pytest
 
 TESTS = Path(__file__).parents[1]
 HELPERS = {TESTS / "support" / "waiting.py", TESTS / "support" / "processes" / "programs.py"}
-# These use no test helpers. The test that runs one of them sets a deadline for all of it.
-USER_PROGRAMS = set(TESTS.glob("releases/programs/*.py"))
 
 # Calls that have no deadline, and their replacements in support/waiting.py and support/processes/programs.py.
 REPLACED = {
@@ -83,7 +81,7 @@ def complaints(source: str) -> list[str]:
 
 
 def test_every_wait_has_a_deadline():
-    paths = sorted(set(TESTS.rglob("*.py")) - HELPERS - USER_PROGRAMS)
+    paths = sorted(set(TESTS.rglob("*.py")) - HELPERS)
     found = [
         f"{path.relative_to(TESTS)}:{each}"
         for path in paths
