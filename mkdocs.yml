@@ -44,7 +44,7 @@ plugins:
             extensions: [dataclasses, tools/site/docstrings.py]
             docstring_style: google
             docstring_section_style: list
-            filters: ["!^_", "!^(from_dataclass|whole|trouble)$"]  # private names and aliases
+            filters: ["!^_"]
             group_by_category: false
             show_labels: false
             show_overloads: false

@@ -12,6 +12,4 @@ if find_spec("apscheduler") is None:
 
 from velocity.py.integrations.apscheduler.store import JobStore
 
-VelocityJobStore = JobStore
-
-__all__ = ["JobStore", "VelocityJobStore"]
+__all__ = ["JobStore"]

@@ -20,7 +20,7 @@ from velocity.py.tools.transfer import exporting
 
 ROOT = Path(velocity.__file__).parents[1]
 DOCS = Path(__file__).parents[2] / "docs"  # next to the tests, even with an installed wheel
-COMMANDS = sorted(make_parser().visible_commands)
+COMMANDS = sorted(make_parser().commands)
 
 
 @pytest.fixture

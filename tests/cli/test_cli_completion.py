@@ -20,10 +20,6 @@ COMPLETED = {
     "import peo": "people.csv",
     "put --token-file peo": "people.csv",
     "stats --storage-mode hy": "hybrid",
-    # Aliases and options that have no effect are not offered.
-    "que": "queue",
-    "top --e": None,
-    "verify --con": None,
 }
 
 

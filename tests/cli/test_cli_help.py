@@ -18,20 +18,13 @@ from velocity.py.tools.cli.program import make_parser
 PROGRAM = make_parser()
 COMMANDS = {
     parser.prog: parser
-    for command in PROGRAM.visible_commands.values()
-    for parser in (command, *command.visible_commands.values())
+    for command in PROGRAM.commands.values()
+    for parser in (command, *command.commands.values())
 }
 EXAMPLES = list(dict.fromkeys(each for parser in COMMANDS.values() for each in parser.examples))
 LOCAL_EXAMPLES = [
     e for e in EXAMPLES if not re.search("--connect|velocity (ui|worker|(colonyos )?serve)|://", e)
 ]
-
-UNUSED_WITH_FILES = {"--connect", "--tls-ca", "--tls-cert", "--tls-key", "--storage-mode"}
-FOR_COMPATIBILITY = {
-    "velocity verify": UNUSED_WITH_FILES,
-    "velocity restore": UNUSED_WITH_FILES,
-    "velocity top": {"--every"},
-}
 
 
 def arguments_of(example):
@@ -43,26 +36,15 @@ def arguments_of(example):
 @pytest.mark.parametrize("name", COMMANDS)
 def test_every_argument_has_help_with_its_default(name):
     for action in COMMANDS[name].arguments:
-        if FOR_COMPATIBILITY.get(name, set()) & set(action.option_strings):
-            continue
         assert action.help and action.help != argparse.SUPPRESS, action.dest
         assert "by default)" not in action.help, action.dest
         if action.nargs != 0 and action.default not in (None, argparse.SUPPRESS, [], ()):
             assert re.search(r"\(.*default.*\)$", action.help), action.dest
 
 
-@pytest.mark.parametrize("name", COMMANDS)
-def test_compatibility_options_are_hidden(name):
-    parser = COMMANDS[name]
-    accepted = {option for action in parser.arguments for option in action.option_strings}
-    hidden = accepted - set(parser.visible_options)
-    assert hidden == FOR_COMPATIBILITY.get(name, set())
-    assert not [option for option in hidden if option in parser.format_help()]
-
-
 def test_every_command_is_listed_in_one_group():
     grouped = [name for names in GROUPS.values() for name in names]
-    assert sorted(grouped) == sorted(PROGRAM.visible_commands)
+    assert sorted(grouped) == sorted(PROGRAM.commands)
     listing = PROGRAM.format_help().partition("commands:")[2].partition("Run '")[0]
     expected = [word for title, names in GROUPS.items() for word in (title, *names)]
     assert [
@@ -126,9 +108,7 @@ def test_examples_without_a_server_run(example, shop, monkeypatch):
     assert main(arguments_of(example)) == 0
 
 
-@pytest.mark.parametrize(
-    ("line", "command"), [("help find", "find"), ("help query", "aggregate"), ("get -h", "get")]
-)
+@pytest.mark.parametrize(("line", "command"), [("help find", "find"), ("get -h", "get")])
 def test_the_shell_shows_the_help_of_a_command(line, command, shop, monkeypatch, capsys):
     monkeypatch.setattr(sys, "stdin", io.StringIO(line))
     assert main(["shell", "-d", "shop"]) == 0
@@ -145,5 +125,6 @@ def test_the_shell_lists_only_its_own_commands(shop, monkeypatch, capsys):
 
 @pytest.mark.parametrize("command", [["verify"], ["restore", "full.vdb"]])
 def test_connect_is_rejected_by_commands_that_work_on_files(command, shop, capsys):
-    assert main([*command, "--connect", "unix:socket"]) == 2
-    assert "does not support --connect" in capsys.readouterr().err
+    with pytest.raises(SystemExit, match="2"):
+        main([*command, "--connect", "unix:socket"])
+    assert "does not connect to a database" in capsys.readouterr().err

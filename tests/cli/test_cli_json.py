@@ -39,7 +39,7 @@ PRINTING = {
     "bench": (["bench", "--documents", "50"], {}),
     "simulate": (["simulate", "--steps", "200"], {"schedules": 1, "broken": 0}),
     "demo": (["demo", "--jobs", "200"], {"ok": True, "jobs": 200}),
-    "top": (["top", "--count", "1", "--every", "0"], {"ok": True, "documents": 3}),
+    "top": (["top", "--count", "1", "--interval", "0"], {"ok": True, "documents": 3}),
 }
 
 
@@ -83,7 +83,6 @@ QUEUE_ACTIONS = {
     "job": (["emails", "a"], {"id": "a", "state": "dead", "error": "no route"}),
     "schedules": (["emails"], {"name": "digest", "every": HOUR}),
     "settings": (["emails"], {"backoff": 2}),
-    "retry": (["emails", "a"], {"revived": 1, "skipped": []}),
     "pause": (["emails"], {"paused": True}),
     "resume": (["emails"], {"paused": False}),
     "purge": (["emails", "--yes"], {"purged": 1}),
@@ -105,7 +104,7 @@ def test_an_action_of_queue_prints_json(action, tmp_path, capfd):
 
 
 def test_every_command_is_covered():
-    commands = make_parser().visible_commands
+    commands = make_parser().commands
     assert set(commands) - WITHOUT_JSON == {
         *PRINTING,
         "search",  # test_cli_data_commands.py runs it

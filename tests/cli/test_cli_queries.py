@@ -55,9 +55,11 @@ def test_find(data, capsys):
 def test_count_and_query(data, capsys):
     assert lines(capsys, "count", "users") == [6]
     assert lines(capsys, "count", "users", '{"city": "Oslo"}') == [3]
-    groups = lines(capsys, "query", "users", '[{"$group": {"_id": "$city", "n": {"$sum": "$n"}}}]')
+    groups = lines(
+        capsys, "aggregate", "users", '[{"$group": {"_id": "$city", "n": {"$sum": "$n"}}}]'
+    )
     assert sorted(groups, key=str) == [{"_id": "Oslo", "n": 9}, {"_id": "東京", "n": 6}]
-    assert lines(capsys, "query", "users", '[{"$match": {"n": 1}}, {"$out": "few"}]') == []
+    assert lines(capsys, "aggregate", "users", '[{"$match": {"n": 1}}, {"$out": "few"}]') == []
     assert lines(capsys, "count", "few") == [1]
 
 
@@ -79,8 +81,8 @@ def test_collections_and_drop(data, capsys):
     [
         (["find", "users", "{n: 1}"], "invalid JSON"),
         (["find", "users", '{"$near": 1}'], "$near"),
-        (["query", "users", "{}"], "the pipeline must be a JSON array, got object"),
-        (["query", "users", '["$match"]'], "stage 0"),
+        (["aggregate", "users", "{}"], "the pipeline must be a JSON array, got object"),
+        (["aggregate", "users", '["$match"]'], "stage 0"),
         (["drop", "users"], "Pass --yes to confirm"),
     ],
 )

@@ -164,7 +164,7 @@ def test_job_shows_the_worker_and_the_traceback(db, run):
 def test_cancel_by_state_and_while_running(emails, run):
     words = "cancel", "emails", "--yes", "--state"
     assert run(*words, "dead", "--topic", "invoice") == (0, "cancelled 1 job\n", "")
-    assert run("retry", "emails", "--all")[1] == "revived 1 job\n"
+    assert run("revive", "emails", "--all")[1] == "revived 1 job\n"
     assert run(*words, "ready")[1] == "cancelled 3 jobs\n"
     assert run("cancel", "emails", "--running", "sending")[0] == 0
     assert emails.get("sending").cancelled

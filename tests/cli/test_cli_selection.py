@@ -17,8 +17,8 @@ from velocity.py.tools.cli.program import make_parser
 PROGRAM = make_parser()
 COMMANDS = {
     parser.prog.removeprefix("velocity "): parser
-    for command in PROGRAM.visible_commands.values()
-    for parser in command.visible_commands.values() or [command]
+    for command in PROGRAM.commands.values()
+    for parser in command.commands.values() or [command]
 }
 WITHOUT_DATABASE = {"bench", "cluster init-certs", "completion", "demo", "simulate", "token"}
 WITH_COLLECTION = [
@@ -72,13 +72,13 @@ def test_examples_name_the_collection_with_c(name):
     [
         (["find", "users", "--sort", "-c"], "sort", ["-c"]),
         (["find", "-c", "users", "--sort", "-city"], "sort", ["-city"]),
-        (["find", "users", "--co", "host:1"], "connect", "host:1"),
+        (["find", "users", "--con", "host:1"], "connect", "host:1"),
         (["search", "users", "-cats dogs"], "text", "-cats dogs"),
         (["get", "-c", "users", "--", "-c"], "id", "-c"),
         (["get", "-c", "-users", "ada"], "collection", "-users"),
         (["export", "-c", "a", "-c", "b"], "collection", ["a", "b"]),
         (["index", "-c", "users"], "collection", "users"),
-        (["query", "-c", "users", "[]"], "collection", "users"),
+        (["aggregate", "-c", "users", "[]"], "collection", "users"),
     ],
 )
 def test_words_that_resemble_the_option(words, name, value):

@@ -173,7 +173,6 @@ def test_bench_uses_its_own_directory(toml, monkeypatch, capsys):
         "collections -d data --tls-ca ca.pem",
         "collections --connect unix:data/velocity.sock --storage-mode hybrid",
         "put -d data users a {} --storage-mode hybrid",
-        "verify -d data --storage-mode hybrid",
     ],
 )
 def test_a_flag_without_effect_is_reported(command, capsys):

@@ -122,6 +122,11 @@ def test_the_database_can_be_an_address(piped, capsys):
     assert "either as an argument or with -d" in capsys.readouterr().err
 
 
+def test_verify_works_in_a_shell_with_a_storage_mode(piped, data):
+    code, _, err = piped("verify", data, "--storage-mode", "hybrid")
+    assert (code, err) == (0, "")
+
+
 def test_help_of_an_action(piped):
     assert piped("help index create")[1].startswith("usage: velocity index create")
 

@@ -31,7 +31,7 @@ def test_screen_on_a_terminal(tmp_path, capsys, monkeypatch):
     with velocity.open(tmp_path / "data", storage_mode="persistent") as db:
         db.create_collection("jobs").put("a", {})
     monkeypatch.setattr(top, "on_terminal", lambda: True)
-    assert main(["top", "-d", str(tmp_path / "data"), "--count", "1", "--every", "0"]) == 0
+    assert main(["top", "-d", str(tmp_path / "data"), "--count", "1", "--interval", "0"]) == 0
     out = capsys.readouterr().out
     assert out.startswith("\x1b[H\x1b[J") and "  healthy" in out and "jobs" in out
 

@@ -17,8 +17,6 @@ import pytest
 import velocity
 from support import api_pages
 from support.definitions import Definition, definitions, members, resolve
-from support.manual import ROOT
-from velocity.py.runtime.aliases import ALIASES
 
 MODULES = ("velocity", "velocity.aio", "velocity.backend", "velocity.colonyos")
 PUBLIC = [
@@ -146,11 +144,6 @@ def test_reference_names_no_module_that_may_move():
 @pytest.mark.parametrize("page", api_pages.PAGES, ids=lambda page: page.stem)
 def test_reference_is_up_to_date(page):
     assert page.read_text(encoding="utf-8") == api_pages.updated(page), api_pages.__doc__
-
-
-def test_reference_hides_aliases():
-    [hidden] = re.findall(r'"!\^\((.*)\)\$"', (ROOT / "mkdocs.yml").read_text(encoding="utf-8"))
-    assert set(hidden.split("|")) == {"from_dataclass", ALIASES["full"], ALIASES["error"]}
 
 
 @pytest.mark.parametrize(

@@ -23,7 +23,7 @@ from support.processes.children import run_in_fork
 from support.queues import HOUR
 from support.schedulers import events, hold, open_gate, record
 from support.waiting import after_expiry, attempts, eventually, join, run_async
-from velocity.apscheduler import JobStore, VelocityJobStore
+from velocity.apscheduler import JobStore
 from velocity.py.integrations.apscheduler.rounds import BATCH
 from velocity.py.integrations.databases import database
 
@@ -415,6 +415,6 @@ def test_settings_may_be_strings_from_a_file(url):
         {f"apscheduler.jobstores.default.{k}": v for k, v in store.items()}
     )
     scheduler.start(paused=True)
-    assert isinstance(scheduler._lookup_jobstore("default"), VelocityJobStore)
+    assert isinstance(scheduler._lookup_jobstore("default"), JobStore)
     scheduler.shutdown()
     assert "mine" in database(url).list_collections()

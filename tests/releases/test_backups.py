@@ -29,7 +29,7 @@ def test_an_incremental_backup_continues_the_chain(archive, tmp_path):
     expected = ExpectedDatabase(backups[-1])
     with velocity.open(archive.path / "database", storage_mode=backups[-1]["mode"]) as db:
         expected.check_and_write(db)
-        assert not db.backup(tmp_path / "new.vdb", since=chain[-1]).whole
+        assert not db.backup(tmp_path / "new.vdb", since=chain[-1]).full
     velocity.restore([*chain, tmp_path / "new.vdb"], tmp_path / "restored")
     with velocity.open(tmp_path / "restored") as db:
         expected.check_contents(db)

@@ -40,12 +40,6 @@ def test_commands_on_the_database(run):
     assert run("status")[1].startswith("ok\n")
     assert json.loads(run("stats", "--json")[1])["documents"] == 0
     assert run("compact")[0] == 0
-    code, _, text = run("verify")
-    assert (code, text) == (
-        2,
-        "velocity verify: this operation works on files and does not support --connect. "
-        "Run it on the machine that has them, with --data-dir\n",
-    )
 
 
 def test_connect_and_data_dir_are_mutually_exclusive(run, tmp_path):

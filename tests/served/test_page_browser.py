@@ -404,15 +404,6 @@ def test_signing_in_with_a_limited_role(browser):
 
 
 @pytest.mark.slow
-def test_a_read_only_server_hides_the_aliases_of_its_checks(browser, tmp_path):
-    velocity.open(tmp_path).close()
-    with velocity.open(tmp_path, read_only=True) as reader, console(reader) as page:
-        browser.open(page.url)
-        browser.until_text("td", "replica_lag")
-        assert "following" not in browser.texts("td code")
-
-
-@pytest.mark.slow
 def test_a_cluster_through_a_failover(browser, tmp_path):
     from support.cluster.clusters import Cluster
 

@@ -1,4 +1,4 @@
-"""The text of the HTTP endpoints: suggestions and aliases."""
+"""The text of the HTTP endpoints: suggestions."""
 
 import json
 from http.client import HTTPConnection
@@ -41,8 +41,3 @@ def test_unknown_path(page):
         {"error": "path '/helth' not found. Did you mean '/health'?"},
     )
     assert "Available paths: /, /health, " in get(page, "/zzz")[1]["error"]
-
-
-def test_json_keeps_aliases(page):
-    assert {"replica_lag", "following"} <= get(page, "/health")[1]["checks"].keys()
-    assert {"memory_overhead", "memory_beside_cache"} <= get(page, "/stats")[1].keys()

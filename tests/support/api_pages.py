@@ -28,8 +28,6 @@ RETURNED = {
 # The members that an entry omits.
 OMITTED = {
     "velocity.Collection": {"level"},
-    "velocity.Config": {"engine_settings"},
-    "velocity.Consistency": {"level", "of_level"},
     "velocity.VelocityDB": members(velocity.Collection),
 }
 # Pages whose classes repeat the methods of other classes, or are described on another page.

@@ -61,7 +61,7 @@ def members(cls: type) -> dict[str, Definition]:
         is_ours = base.__module__.startswith("velocity.")
         declared = resolve(base.__module__, base.__name__) if is_ours else None
         for name, member in definitions(declared.node.body if declared else []).items():
-            if name.startswith("_") or name == "from_dataclass":
+            if name.startswith("_"):
                 continue
             if isinstance(member.node, ast.Assign):
                 if not inspect.isroutine(getattr(base, name, None)):

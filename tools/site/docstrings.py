@@ -5,8 +5,6 @@ from typing import Any
 
 import griffe
 
-# Dataclasses whose constructors have a parameter with an old name (runtime/aliases.py).
-ALIASED_FIELDS = {"BackupReport", "Member"}
 # The wrappers in velocity/py/aio that change the return type of the wrapped function.
 RETURNS = {
     "lists": "list",
@@ -21,7 +19,7 @@ SEE = re.compile(r"(?<=See )`((?:Collection|Transaction|VelocityDB)\.\w+)`")
 def has_public_constructor(cls: griffe.Class) -> bool:
     """Whether users create instances. Otherwise they get them from a method."""
     if "dataclass" in cls.labels:
-        return cls.name not in ALIASED_FIELDS
+        return True
     return cls.docstring is not None and "Args:" in cls.docstring.value
 
 

@@ -1,14 +1,9 @@
 # Prometheus alerting rules. Load them with `rule_files: [alerts.yml]`.
-#
-# The health check `replica_lag` is also exported under its alias, `following`. The `unless` clauses
-# drop the alias where both exist, so that one problem raises one alert.
 groups:
   - name: velocitydb
     rules:
       - alert: VelocityCheckFails
-        expr: >
-          velocity_healthy == 0
-          unless (velocity_healthy{check="following"} and ignoring (check) velocity_healthy{check="replica_lag"})
+        expr: velocity_healthy == 0
         for: 1m
         labels: {severity: page}
         annotations:
@@ -22,9 +17,7 @@ groups:
           summary: "{{ $labels.instance }}: the database is not responding"
           description: "The process has exited, is unresponsive or is unreachable. Check its log output and restart it."
       - alert: VelocityWarns
-        expr: >
-          velocity_warning == 1
-          unless (velocity_warning{check="following"} and ignoring (check) velocity_warning{check="replica_lag"})
+        expr: velocity_warning == 1
         for: 5m
         labels: {severity: ticket}
         annotations:

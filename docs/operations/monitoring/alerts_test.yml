@@ -55,34 +55,6 @@ tests:
             exp_annotations:
               summary: "a: p99 latency of find is 985ms"
               description: "Check the log output or the web console for slow queries. High sync latency indicates a slow disk."
-  - name: a check and its alias raise one alert
-    interval: 1m
-    input_series:
-      - {series: 'velocity_healthy{instance="a", check="replica_lag"}', values: "0x10"}
-      - {series: 'velocity_healthy{instance="a", check="following"}', values: "0x10"}
-      - {series: 'velocity_warning{instance="b", check="replica_lag"}', values: "1x10"}
-      - {series: 'velocity_warning{instance="b", check="following"}', values: "1x10"}
-      # Release 0.1.0 exports only the alias.
-      - {series: 'velocity_healthy{instance="c", check="following"}', values: "0x10"}
-    alert_rule_test:
-      - eval_time: 6m
-        alertname: VelocityCheckFails
-        exp_alerts:
-          - exp_labels: {severity: page, instance: a, check: replica_lag}
-            exp_annotations:
-              summary: "a: health check replica_lag is failing"
-              description: "Run `velocity status` for the cause and the remedy."
-          - exp_labels: {severity: page, instance: c, check: following}
-            exp_annotations:
-              summary: "c: health check following is failing"
-              description: "Run `velocity status` for the cause and the remedy."
-      - eval_time: 6m
-        alertname: VelocityWarns
-        exp_alerts:
-          - exp_labels: {severity: ticket, instance: b, check: replica_lag}
-            exp_annotations:
-              summary: "b: health check replica_lag reports a warning"
-              description: "Run `velocity status` or read the log output for the cause and the remedy."
   - name: queues
     interval: 1m
     input_series:

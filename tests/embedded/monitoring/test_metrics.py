@@ -10,7 +10,6 @@ import pytest
 import velocity
 from velocity import ConfigError
 from velocity.py.monitoring.metrics import COUNTERS, GAUGES
-from velocity.py.runtime.aliases import without_aliases
 
 DOCS = Path(__file__).parents[3] / "docs" / "operations" / "monitoring"
 prometheus_client = pytest.importorskip("prometheus_client")
@@ -44,7 +43,7 @@ def test_every_stat_is_exported_or_derivable(registry):
     with velocity.open() as db:
         registry.register(db.metrics())
         names = {metric.name for metric in registry.collect()}
-        stats = {**vars(db.stats()), **without_aliases(db.stats().extra)}
+        stats = {**vars(db.stats()), **db.stats().extra}
     parts = {"record", "table", "index", "name", "cache", "column", "snapshot"}
     follow = {"memory_usage", "cache_hit_ratio", "live_bytes", "garbage_bytes", "extra"}
     shown = {of for of, _ in (*GAUGES.values(), *COUNTERS.values())}

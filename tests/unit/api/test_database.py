@@ -77,14 +77,3 @@ def test_a_slow_lookup_does_not_give_its_dropped_handle_to_a_later_one():
         other.create_collection("users").put("new", {})
         backend.pauses = [let_the_slow_lookup_finish]
         assert list(db["users"]) == ["new"]
-
-
-def test_a_subclass_may_assign_config():
-    class Application(VelocityDB):
-        def __init__(self, config):
-            self.config = config
-            super().__init__(config)
-
-    config = Config(timeout=7)
-    with Application(config) as db:
-        assert db.config is config and db.create_collection("users").put("a", {}) == 1

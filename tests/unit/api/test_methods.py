@@ -46,7 +46,6 @@ RELEASED_FIELDS = {
     "ChangeEvent": "kind id document version sequence position",
     "Health": "ok checks",
     "IndexInfo": "name fields unique where multikey entries memory",
-    "Member": "node_id address state role metadata trouble",
     "SearchHit": "document score highlights",
     "Stats": """
         collections documents memory_usage disk_usage uptime cache_hits cache_misses cache_hit_ratio
@@ -125,21 +124,15 @@ def test_results_have_only_the_released_fields(name):
     assert fields == set(RELEASED_FIELDS[name].split())
 
 
+def test_a_member_is_sent_with_the_released_fields():
+    sent = {"node_id": "n1", "address": "n1:7101", "state": "dead", "role": "voter", "metadata": {}}
+    member = velocity.Member._from_wire(sent | {"trouble": "refused"})
+    assert member.error == "refused" and member._to_wire() == sent | {"trouble": "refused"}
+
+
 def test_only_released_settings_are_sent():
     with velocity.open() as db:
         assert set(HANDLERS["config"](db, None)) <= set(RELEASED_SETTINGS.split())
-
-
-def test_only_released_cluster_settings_are_sent(tmp_path):
-    own, other = "127.0.0.1:7101", "127.0.0.1:7102"
-    cluster = velocity.ClusterConfig(
-        "n1", own, join=[own, other], advertise="localhost:7101", election_timeout=1
-    )
-    with velocity.open() as db:
-        db.config = velocity.Config(tmp_path, cluster=cluster)
-        sent = decoded(encoded(HANDLERS["config"](db, None)))["cluster"]
-    assert set(sent) == {"node_id", "listen", "peers", "join", "metadata", "tls", "insecure"}
-    assert sent["join"] == other
 
 
 def with_another_field(record):

@@ -67,13 +67,13 @@ def test_cluster_table_in_a_config_file(tmp_path):
 
 def test_engine_settings():
     persistent = Config("d", storage_mode="persistent", cache_size=1.5, sync_writes=True)
-    settings = persistent.engine_settings()
+    settings = persistent._engine_settings()
     assert (settings["bounded"], settings["cache_size"], settings["sync_writes"]) == (
         True,
         3 << 19,
         True,
     )
-    settings = Config("d", max_memory=1 << 30, flush_interval=1).engine_settings()
+    settings = Config("d", max_memory=1 << 30, flush_interval=1)._engine_settings()
     assert (settings["bounded"], settings["max_memory"], settings["flush_interval"]) == (
         False,
         1 << 30,
@@ -119,5 +119,5 @@ def test_hybrid_differs_from_persistent_only_in_its_hot_set():
         hybrid = Config("d", storage_mode="hybrid", **options)
         persistent = Config("d", storage_mode="persistent", **options)
         hot_set = {"keeps_hot_set": not hybrid.read_only}
-        assert hybrid.engine_settings() == persistent.engine_settings() | hot_set
-        assert not persistent.engine_settings()["keeps_hot_set"]
+        assert hybrid._engine_settings() == persistent._engine_settings() | hot_set
+        assert not persistent._engine_settings()["keeps_hot_set"]

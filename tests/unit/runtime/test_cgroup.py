@@ -133,7 +133,7 @@ def test_defaults_are_not_stored(enter, tmp_path):
 @pytest.mark.parametrize(("limit", "cache_size"), [(256, 32), (4096, 512), ("max", 0)])
 def test_the_cache_of_a_reader(enter, limit, cache_size):
     enter({"memory.max": limit})
-    assert velocity.Config("d", read_only=True).engine_settings()["cache_size"] == cache_size * MIB
+    assert velocity.Config("d", read_only=True)._engine_settings()["cache_size"] == cache_size * MIB
 
 
 @pytest.mark.parametrize(

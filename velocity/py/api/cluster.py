@@ -27,7 +27,7 @@ class Cluster:
 
     def members(self) -> list[Member]:
         """Return all nodes, as seen by the queried node."""
-        return [Member(**known_fields(Member, each)) for each in self._ask("members")]
+        return [Member._from_wire(each) for each in self._ask("members")]
 
     def leader(self) -> str | None:
         """Return the id of the leader, or None if no leader is known."""

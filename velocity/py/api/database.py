@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from datetime import timedelta
 from functools import partial
-from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, cast, overload
+from typing import TYPE_CHECKING, Any, Concatenate, cast, overload
 
 from velocity._core.engine import CASResult, QueryResult, begin_transaction
 from velocity._core.errors import (
@@ -43,8 +43,6 @@ from velocity.py.records.enums import Consistency
 from velocity.py.runtime.deferred import Deferred
 
 if TYPE_CHECKING:
-    import dataclasses
-
     from velocity.py.api.cluster import Cluster
     from velocity.py.api.queue.lock import Lock
     from velocity.py.api.queue.queue import Queue
@@ -61,11 +59,8 @@ if TYPE_CHECKING:
     from velocity.py.records.operation import BatchOperation
     from velocity.py.records.query import Query
     from velocity.py.records.results import CASRequest, Compare, Health, Stats, TransactResult
-    from velocity.py.runtime import aliases
     from velocity.py.schema.definition import Schema
 else:
-    aliases = Deferred(globals(), "velocity.py.runtime.aliases")
-    dataclasses = Deferred(globals(), "dataclasses")
     outcomes = Deferred(globals(), "velocity.py.api.writes.outcomes")
     snapshot = Deferred(globals(), "velocity.py.api.reads.snapshot")
     transaction = Deferred(globals(), "velocity.py.api.transactions.transaction")
@@ -105,23 +100,19 @@ class VelocityDB:
 
     Args:
         config: The settings. None opens an in-memory database with the default settings.
-        *extra: Not accepted. A second positional argument raises `TypeError`.
         backend: An open `Backend` to use instead of `config`. Closing the database closes it.
         tracing: Emit an OpenTelemetry span for each call.
     """
 
-    _assigned_config: Config | None = None
     _connected_to: tuple[tuple[str, ...], ConnectOptions] | None = None  # by `connect`
 
     def __init__(
         self,
         config: Config | None = None,
-        *extra: NoReturn,  # the released signature has *args, and rejects them too
+        *,
         backend: Backend | None = None,
         tracing: bool = False,
     ) -> None:
-        if extra:
-            raise TypeError(f"VelocityDB takes one positional argument, got {1 + len(extra)}")
         if backend is not None and config is not None:
             raise ConfigError("pass either a config or a backend, not both")
         if config is None:
@@ -175,11 +166,7 @@ class VelocityDB:
     @property
     def config(self) -> Config:
         """The settings of the database. For a client, those of the server."""
-        return self._assigned_config or self._backend.config
-
-    @config.setter
-    def config(self, config: Config) -> None:
-        self._assigned_config = config  # a subclass may assign it; that changes no setting
+        return self._backend.config
 
     @property
     def capabilities(self) -> Capabilities:
@@ -788,13 +775,11 @@ class VelocityDB:
 
     def stats(self) -> Stats:
         """Return statistics on documents, memory, disk, the cache and the write-ahead log."""
-        stats = self._backend.admin.stats()
-        return dataclasses.replace(stats, extra=aliases.with_aliases(stats.extra))
+        return self._backend.admin.stats()
 
     def health(self) -> Health:
         """Run the health checks and return their results. New warnings are logged."""
-        health = self._backend.admin.health()
-        return dataclasses.replace(health, checks=aliases.with_aliases(health.checks))
+        return self._backend.admin.health()
 
     def calls(self) -> dict[str, dict[str, Any]]:
         """Return call counts and latency histograms, by kind of call.

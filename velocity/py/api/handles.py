@@ -34,7 +34,7 @@ class CollectionHandle(Collection):
         name: The name of the collection.
         number: A number that distinguishes the collection from earlier and later ones of the same
             name.
-        level: The consistency level, as in `Consistency.level`.
+        level: The consistency level as a number: 0 local, 1 eventual, 2 quorum, 3 strong.
         native_types: Whether the collection has native types.
     """
 

@@ -19,7 +19,6 @@ from velocity._core.interrupts import reraise_interrupt
 from velocity._core.loggers import logger
 from velocity.py.backup.chains import Link, chain_of, warn_if_broken
 from velocity.py.config.values import path_setting
-from velocity.py.runtime.aliases import repr_without_aliases
 from velocity.py.runtime.files import retry_interrupted, sync_directory, sync_file
 
 ATTEMPTS_MAX = 5  # a backup restarts when writers outpace it
@@ -36,8 +35,6 @@ Progress = Callable[[int], object]  # called with the number of documents so far
 class BackupReport:
     """The result of `VelocityDB.backup`.
 
-    In the constructor and in `dataclasses.asdict`, `full` is named `whole`.
-
     Attributes:
         documents: The number of documents in the database.
         changes: The number of documents and deletions in the file.
@@ -47,15 +44,8 @@ class BackupReport:
 
     documents: int
     changes: int
-    whole: bool
+    full: bool
     size: int
-
-    __repr__ = repr_without_aliases
-
-    @property
-    def full(self) -> bool:
-        """Whether this is a full backup, which can be restored without an earlier one."""
-        return self.whole
 
 
 def backup(

@@ -53,7 +53,7 @@ class ClusterAdmin:
     def members(self) -> list[dict[str, Any]]:
         node = self._node
         found = node.peers.describe(node.members, node.leader, node.transport.error_for)
-        return [vars(member) for member in found]
+        return [member._to_wire() for member in found]
 
     def settings(self) -> Settings:
         self._node.read_barrier(self._timeout)

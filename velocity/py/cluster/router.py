@@ -99,7 +99,7 @@ class ConsistencyRouter(EmbeddedBackend):
             level = self.node.replica.inspecting(itemgetter(name)).level
         except NotFoundError:
             return None
-        if level != Consistency.EVENTUAL.level:
+        if level != Consistency.EVENTUAL._level:
             return self._replicated  # quorum or strong
         self.node.read_barrier(self._config.timeout)  # the log entry is being applied
         return self.eventual if name in self.eventual.numbers else None

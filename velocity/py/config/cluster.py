@@ -9,7 +9,7 @@ from typing import Any
 from velocity._core.errors import ConfigError
 from velocity._core.suggestions import similar
 from velocity.py.config.tls import TLSConfig, tls_setting
-from velocity.py.runtime.aliases import repr_without_aliases
+from velocity.py.records.results import known_fields
 from velocity.py.runtime.extras import missing_extra
 from velocity.py.tls.holder import Holder, node_at
 from velocity.py.wire.addresses import address_of
@@ -181,8 +181,6 @@ def _from_mapping[Settings: (ClusterConfig, TLSConfig)](
 class Member:
     """The status of one cluster node, as returned by `db.cluster.members()`.
 
-    In the constructor and in `dataclasses.asdict`, `error` is named `trouble`.
-
     Attributes:
         node_id: The id of the node.
         address: The address at which the other nodes reach it.
@@ -197,11 +195,13 @@ class Member:
     state: str
     role: str
     metadata: dict[str, Any]
-    trouble: str = field(default="", compare=False)
+    error: str = field(default="", compare=False)
 
-    __repr__ = repr_without_aliases
+    def _to_wire(self) -> dict[str, Any]:
+        sent = dict(vars(self))
+        sent["trouble"] = sent.pop("error")
+        return sent
 
-    @property
-    def error(self) -> str:
-        """The reason why the queried node cannot reach this one, or an empty string."""
-        return self.trouble
+    @classmethod
+    def _from_wire(cls, sent: Mapping[str, Any]) -> Member:
+        return cls(**known_fields(cls, sent), error=sent["trouble"])

@@ -466,7 +466,7 @@ class Config:
         except ConfigError as error:
             raise ConfigError.from_error(error, f"{path}: ") from None
 
-    def engine_settings(self) -> dict[str, Any]:
+    def _engine_settings(self) -> dict[str, Any]:
         """Return the settings as keyword arguments for the storage engine. For internal use."""
         bounded = self.storage_mode.bounded or self.read_only  # read_only caches what it reads
         cache_size = min(int(self.cache_size * MEGABYTE), CACHE_SIZE_MAX)

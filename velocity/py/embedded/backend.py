@@ -201,7 +201,7 @@ class EmbeddedBackend(Backend):
         reject_copy_name(name)
         level = level or self._config.default_consistency
         metadata = pack_definition(evolve.first_metadata(schema, native_types, shard))
-        return self.engine.create_collection(name, level.level, metadata)
+        return self.engine.create_collection(name, level._level, metadata)
 
     def create_unsharded_collection(
         self, name: str, schema: Schema | None, level: Consistency | None

@@ -97,7 +97,7 @@ def _prepare(collection: CollectionBase) -> None:
 def _has_peers(collection: CollectionBase) -> bool:
     """Whether other nodes write the collection too, so that a fill must use their protocol."""
     engine: Any = collection._engine.root
-    settings = engine.config.engine_settings()
+    settings = engine.config._engine_settings()
     return bool(settings.get("monotonic_stamps") or settings.get("deterministic"))
 
 

@@ -305,7 +305,7 @@ def _open_engine(config: Config, entry: _Directory) -> OpenEngine:
     warn_of_unit("max_memory", config.max_memory or 0, "bytes", config.max_memory or 0)
     started = time.monotonic()
     set_memory_limit(memory_limit(), limited_groups())
-    engine = OpenEngine(**config.engine_settings())
+    engine = OpenEngine(**config._engine_settings())
     engine.config, engine.entry, engine.owner_pid = config, entry, os.getpid()
     keeps_files = config.data_dir and not config.read_only
     engine.data_dir = os.path.abspath(str(config.data_dir)) if keeps_files else None

@@ -306,7 +306,7 @@ class StorageBackend(Storage, Backend):
         definitions.check_supported(self, metadata)
         with self._stages.stage() as stage:
             stage.collection(name, pack_definition(metadata))  # validates both
-        return (level or self._config.default_consistency).level, pack_definition(metadata)
+        return (level or self._config.default_consistency)._level, pack_definition(metadata)
 
     def drop_collection(self, name: str) -> None:
         """Drop a collection and its documents.

@@ -13,7 +13,6 @@ from velocity._core.errors import ConfigError, VelocityError
 from velocity.py.monitoring.measured import health_and_figures
 from velocity.py.monitoring.queues import STATES, describe_queues
 from velocity.py.records.results import Level, level_of
-from velocity.py.runtime.aliases import spellings
 from velocity.py.runtime.extras import missing_extra
 
 if TYPE_CHECKING:
@@ -121,8 +120,7 @@ class Metrics:
         gauge, counter = self._families.GaugeMetricFamily, self._families.CounterMetricFamily
         for name, (of, help) in GAUGES.items():
             if of in numbers:  # a backend without an engine lacks some
-                for spelling in spellings(f"velocity_{name}"):
-                    yield gauge(spelling, help, value=numbers[of])
+                yield gauge(f"velocity_{name}", help, value=numbers[of])
         for name, (of, help) in COUNTERS.items():
             if of in numbers:
                 yield counter(f"velocity_{name}", help, value=numbers[of])
@@ -192,11 +190,12 @@ class Metrics:
         for member in members:
             alive.add_metric([member.node_id], member.state == "alive")
         yield alive
-        for spelling in spellings("velocity_member_is_leader"):
-            leader = gauge(spelling, "1 if the node is the leader, else 0.", labels=["node"])
-            for member in members:
-                leader.add_metric([member.node_id], member.role == "leader")
-            yield leader
+        leader = gauge(
+            "velocity_member_is_leader", "1 if the node is the leader, else 0.", labels=["node"]
+        )
+        for member in members:
+            leader.add_metric([member.node_id], member.role == "leader")
+        yield leader
         lag = gauge(
             "velocity_member_lag_seconds",
             "Replication lag behind the leader, in seconds.",

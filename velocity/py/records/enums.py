@@ -59,17 +59,12 @@ class Consistency(StrEnum):
     STRONG = "strong"
 
     @property
-    def level(self) -> int:
+    def _level(self) -> int:
         """The level as a number, from 0 for `LOCAL` to 3 for `STRONG`."""
         return _LEVELS.index(self)
 
     @classmethod
-    def of_level(cls, level: int) -> Consistency:
-        """Return the consistency level with this number.
-
-        Args:
-            level: A number from 0 to 3, as returned by `level`.
-        """
+    def _of_level(cls, level: int) -> Consistency:
         return _LEVELS[level]
 
 

@@ -14,7 +14,6 @@ from velocity._core.errors import SchemaError
 from velocity._core.foreign import plain
 from velocity._core.suggestions import similar
 from velocity._core.usage import warn_application
-from velocity.py.runtime.aliases import SchemaAliases
 from velocity.py.schema.field_type import FieldType
 from velocity.py.values.equality import copied, values_equal
 from velocity.py.values.native import has_native
@@ -92,7 +91,7 @@ class Field:
         return out
 
 
-class Schema(SchemaAliases):
+class Schema:
     """The field types, defaults and indexes of a collection.
 
     Iterating over a schema yields its `Field` objects in order. `schema[name]`, `name in schema`

@@ -44,7 +44,7 @@ class CollectionDefinition(QueryExecutor):
     @property
     def consistency(self) -> Consistency:
         """The consistency level of all writes, and of reads that do not specify a weaker one."""
-        return Consistency.of_level(self.level)
+        return Consistency._of_level(self.level)
 
     @property
     def native_types(self) -> bool:
@@ -187,7 +187,7 @@ class CollectionDefinition(QueryExecutor):
                 f"consistency must be one of {choices(Consistency)}, got {consistency!r:.80}",
                 suggestions=similar(consistency, (level.value for level in Consistency)),
             ) from None
-        if requested.level == self.level or (requested.level < self.level and not write):
+        if requested._level == self.level or (requested._level < self.level and not write):
             return
         kind, weaker = ("write to", "") if write else ("read from", " or weaker")
         raise ConsistencyError(

@@ -65,8 +65,8 @@ Layout = dict[str, tuple[int, bytes]]  # by name: the number on all nodes, the m
 class EventualConfig(Config):
     """Settings of an engine whose stamps other nodes compare with theirs."""
 
-    def engine_settings(self) -> dict[str, Any]:
-        return {**super().engine_settings(), "monotonic_stamps": True, "soft_limit": True}
+    def _engine_settings(self) -> dict[str, Any]:
+        return {**super()._engine_settings(), "monotonic_stamps": True, "soft_limit": True}
 
 
 class EventualCollection(EmbeddedCollection):
@@ -304,7 +304,7 @@ class EventualDatabase(VelocityDB):
 
     def _register(self, name: str, number: int) -> None:
         records = f"{CLOCKS_PREFIX}{number}"
-        self.engine.create_collection(records, Consistency.LOCAL.level)
+        self.engine.create_collection(records, Consistency.LOCAL._level)
         self.backend.clock_records[name] = self.documents(records)
         self.backend.numbers[name] = number
 
@@ -354,7 +354,7 @@ class EventualDatabase(VelocityDB):
             if name not in numbers:
                 if not self._has(f"{CLOCKS_PREFIX}{number}"):  # else only its number was not stored
                     self.engine.drop_collection(name)  # a crash may have left one
-                self.engine.create_collection(name, Consistency.EVENTUAL.level, metadata)
+                self.engine.create_collection(name, Consistency.EVENTUAL._level, metadata)
                 self._register(name, number)
             collection, wanted = self.documents(name), unpack(metadata)
             if wanted.get("schema") not in (None, read_metadata(collection).get("schema")):

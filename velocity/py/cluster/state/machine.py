@@ -221,7 +221,7 @@ class DocumentStateMachine:
         The replica has an empty placeholder for each, so that all nodes agree on their names,
         schemas and indexes.
         """
-        engine, level = self.replica.engine, Consistency.EVENTUAL.level
+        engine, level = self.replica.engine, Consistency.EVENTUAL._level
         found = (find_collection(engine, name) for name in names)
         return {
             each.name: (each._number, engine.metadata(each))

@@ -44,9 +44,9 @@ Declared = tuple[int, str, int, bytes]  # the number, name, level and metadata o
 class ReplicaConfig(Config):
     """Settings of the replica engine. It need not sync writes, because the Raft log is durable."""
 
-    def engine_settings(self) -> dict[str, Any]:
+    def _engine_settings(self) -> dict[str, Any]:
         own = {"deterministic": True, "replica": True, "soft_limit": True, "sync_writes": False}
-        return {**super().engine_settings(), **own}
+        return {**super()._engine_settings(), **own}
 
 
 class ReplicaBackend(EmbeddedBackend):

@@ -73,7 +73,7 @@ class Definition:
     @cached_property
     def is_strong(self) -> bool:
         """Whether reads must observe every acknowledged write."""
-        return self.level >= Consistency.QUORUM.level
+        return self.level >= Consistency.QUORUM._level
 
     @cached_property
     def unpacked(self) -> Metadata:

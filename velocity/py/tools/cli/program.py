@@ -16,7 +16,7 @@ from velocity.py.tools.cli.admin import backup, cluster, maintenance, statistics
 from velocity.py.tools.cli.colonyos import commands as colonyos
 from velocity.py.tools.cli.common.arguments import Parser
 from velocity.py.tools.cli.common.groups import command_list
-from velocity.py.tools.cli.common.options import add_aliases, resolve_place, warn_of_unused_flags
+from velocity.py.tools.cli.common.options import resolve_place, warn_of_unused_flags
 from velocity.py.tools.cli.common.running import run_command
 from velocity.py.tools.cli.common.settings import warn_of_unread_variables
 from velocity.py.tools.cli.data import (
@@ -65,7 +65,6 @@ def make_parser() -> Parser:
         module.add_commands(commands)
     completion.add_commands(commands, parser)
     shell.add_commands(commands, parser, partial(_run, parser))
-    add_aliases(commands)
     parser.add_argument_group("commands", command_list(parser.commands))
     return parser
 
@@ -89,7 +88,7 @@ def _parse(parser: Parser, arguments: Sequence[str] | None) -> argparse.Namespac
         elif lacks_collection:
             message += ". Name the collection with -c"
         command.error(message)
-    if options.data_dir is not None and "-d" not in command.visible_options:
+    if options.data_dir is not None and "-d" not in command.options:
         command.error("this command takes no data directory")
     warn_of_unused_flags(options)
     warn_of_unread_variables(options)

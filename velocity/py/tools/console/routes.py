@@ -25,7 +25,6 @@ from velocity._core.waiting import steady_clock
 from velocity.py.api.collection import Collection
 from velocity.py.config.access import Role
 from velocity.py.monitoring.queues import describe_queues
-from velocity.py.runtime.aliases import ALIASES, with_aliases
 from velocity.py.server.guard import hiding_names, visible_collections, visible_health
 from velocity.py.tools.console import queries
 from velocity.py.tools.console.descriptions import describe_collection
@@ -44,7 +43,6 @@ def _info(request: Request) -> Response:
         "access": access.value,
         "error": error,
         "console_version": __version__,
-        "aliases": list(ALIASES.values()),  # old names in /stats and /health
     }
     del info["instance"]
     if not request.permissions.allows(Role.READ_ONLY):
@@ -75,9 +73,7 @@ def _cluster(request: Request) -> Response:
         return json_response([])
     lags = db.cluster.lags()
     members = db.cluster.members()
-    return json_response(
-        [{**with_aliases(vars(each)), "lag": lags.get(each.node_id)} for each in members]
-    )
+    return json_response([{**vars(each), "lag": lags.get(each.node_id)} for each in members])
 
 
 def _metrics(request: Request) -> Response:

@@ -9,7 +9,6 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.backup.verify import verify
 from velocity.py.config.settings import Config
 from velocity.py.records.enums import StorageMode
-from velocity.py.runtime.aliases import without_aliases
 from velocity.py.tools.demo.report import WorkerResult
 
 FAULTS_SHOWN = 10
@@ -44,8 +43,7 @@ def prove(
     proof.check(f"each of the {total:,} jobs ran exactly once", list(_not_once(jobs, runs)))
     proof.check("each run belongs to its job's latest claim", list(_stale(jobs, runs)))
     _acknowledged(proof, first, second)
-    checks = without_aliases(health.checks)
-    failed_checks = [f"{check}: {text}" for check, text in checks.items() if text != "ok"]
+    failed_checks = [f"{check}: {text}" for check, text in health.checks.items() if text != "ok"]
     proof.check("all health checks pass", failed_checks)
     report = verify(directory)
     proof.check(f"all {report.records:,} records on disk are intact", report.errors)

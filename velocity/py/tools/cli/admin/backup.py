@@ -12,8 +12,8 @@ from velocity.py.tools.cli.common.database import open_database
 from velocity.py.tools.cli.common.numbers import human_size
 from velocity.py.tools.cli.common.options import (
     add_command,
+    add_data_dir,
     add_database,
-    add_files,
     add_json,
     add_source,
     data_dir,
@@ -49,7 +49,9 @@ def add_commands(commands: Any) -> None:
         "restore a database from backups",
         ["restore -d restored full.vdb incremental.vdb"],
     )
-    add_files(parser, "new or empty data directory to restore into")
+    add_data_dir(
+        parser, "new or empty data directory to restore into (default: $VELOCITY_DATA_DIR)"
+    )
     parser.add_argument(
         "file", nargs="+", help="a full backup, then its incremental backups from oldest to newest"
     )

@@ -12,7 +12,6 @@ from velocity._core.errors import ConfigError
 from velocity.py.api.database import VelocityDB
 from velocity.py.cluster.skipped import SKIPPED_FILE
 from velocity.py.config.cluster import checked_name
-from velocity.py.runtime.aliases import with_aliases
 from velocity.py.tools.cli.admin.certificates import (
     checked_host,
     make_certificates,
@@ -266,7 +265,7 @@ def run_members(options: argparse.Namespace) -> int:
         members, lags = db.cluster.members(), db.cluster.lags()
     if options.json:
         for member in members:
-            print(dump_json({**with_aliases(vars(member)), "lag": lags.get(member.node_id)}))
+            print(dump_json({**vars(member), "lag": lags.get(member.node_id)}))
         return 0
     rows = [[each.node_id, each.address, each.state, each.role, each.error] for each in members]
     if on_terminal():

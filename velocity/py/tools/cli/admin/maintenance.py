@@ -8,8 +8,8 @@ from velocity.py.backup.verify import verify
 from velocity.py.tools.cli.common.numbers import human_size
 from velocity.py.tools.cli.common.options import (
     add_command,
+    add_data_dir,
     add_database,
-    add_files,
     add_json,
     data_dir,
 )
@@ -39,7 +39,8 @@ def add_commands(commands: Any) -> None:
         "Reads every file and modifies nothing. For an incremental backup, also reads the earlier "
         "backups of its chain. Exits with 1 if it finds a problem.",
     )
-    add_files(parser, "data directory or backup file to check")
+    add_data_dir(parser, "data directory or backup file to check (default: $VELOCITY_DATA_DIR)")
+    parser.set_defaults(storage_mode=None)
     add_json(parser)
 
 

@@ -6,7 +6,6 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from velocity.py.monitoring.measured import figures, health_and_figures
-from velocity.py.runtime.aliases import without_aliases
 from velocity.py.tools.cli.common.console import print_notice
 from velocity.py.tools.cli.common.database import attach
 from velocity.py.tools.cli.common.numbers import human_duration, human_size
@@ -48,7 +47,7 @@ def run_status(options: argparse.Namespace) -> int:
     facts = {"ok": health.ok, "checks": health.checks, "in_use": holder or None, **sizes}
     lines = [f"in use: {holder}"] if holder else []
     lines += ["ok" if health.ok else "problems found"]
-    lines += [f"  {check}: {text}" for check, text in without_aliases(health.checks).items()]
+    lines += [f"  {check}: {text}" for check, text in health.checks.items()]
     if counters:
         lines += [f"  {name}: {counters[name]:,}" for name in ("collections", "documents")]
     if sizes["disk_usage"] is not None:
@@ -74,7 +73,7 @@ def run_stats(options: argparse.Namespace) -> int:
         print_notice("no process has the database open, so it uses no memory and has no activity")
     rows = {
         one_line(name): UNAVAILABLE if value is None else _with_unit(name, value)
-        for name, value in _flattened(without_aliases(counters))
+        for name, value in _flattened(counters)
         if value is not None or unavailable
     }
     width = max(map(len, rows))

@@ -16,7 +16,6 @@ from velocity.py.external.backend import StorageBackend
 from velocity.py.monitoring.call_stats import quantile
 from velocity.py.monitoring.measured import figures, health_and_figures
 from velocity.py.records.enums import StorageMode
-from velocity.py.runtime.aliases import ALIASES
 from velocity.py.shared.owner import SOCKET
 from velocity.py.tools.cli.common.database import attach
 from velocity.py.tools.cli.common.numbers import human_duration, human_size
@@ -54,7 +53,6 @@ def add_commands(commands: Any) -> None:
         metavar="SECONDS",
         help="refresh interval in seconds (default: 1)",
     )
-    parser.add_compatibility_option(ALIASES["--interval"], dest="interval", type=float)
     parser.add_argument(
         "--count",
         type=int,

@@ -6,28 +6,11 @@ import sys
 from collections.abc import Collection, Sequence
 from typing import Any, NoReturn
 
-from velocity._core.suggestions import did_you_mean, nearest
-from velocity.py.runtime.aliases import spellings
+from velocity._core.suggestions import did_you_mean
 from velocity.py.tools.console import redaction
 
 EXIT_INPUT = 2
 
-# An abbreviation that also fits another option means that one, because scripts may rely on it.
-_YIELDING = (
-    "--collection",
-    "--date-format",
-    "--escape",
-    "--filter",
-    "--header-row",
-    "--http-write",
-    "--native-types",
-    "--nest",
-    "--no-guess",
-    "--skip-entry",
-    "--skip-footer",
-    "--timezone",
-    "--types",
-)
 _NEGATIVE_NUMBER = re.compile(r"-\.?\d")
 
 
@@ -45,7 +28,7 @@ class Parser(argparse.ArgumentParser):
     Attributes:
         summary: One line that describes the command in lists.
         examples: Complete command lines, shown in the help.
-        commands: The subcommands by name, including aliases.
+        commands: The subcommands by name.
         default_command: The subcommand that runs if none is given. With one, the options of a
             subcommand may also precede it.
     """
@@ -68,25 +51,15 @@ class Parser(argparse.ArgumentParser):
         self.commands, self._command_noun = action.choices, noun
         return action
 
-    def add_compatibility_option(self, name: str, **settings: Any) -> None:
-        """Add an option that only exists for old scripts. Help and completion omit it."""
-        self.add_argument(name, help=argparse.SUPPRESS, **settings)
-
-    @property
-    def visible_commands(self) -> dict[str, Parser]:
-        """The subcommands without their aliases."""
-        return {name: each for name, each in self.commands.items() if spellings(name)[0] == name}
-
     @property
     def arguments(self) -> list[argparse.Action]:
         """All options and positional arguments. argparse has no public way to list them."""
         return self._actions
 
     @property
-    def visible_options(self) -> dict[str, argparse.Action]:
-        """The options that completion and suggestions offer, by each of their names."""
-        options = self._options().items()
-        return {name: action for name, action in options if action.help != argparse.SUPPRESS}
+    def options(self) -> dict[str, argparse.Action]:
+        """The options, by each of their names."""
+        return {name: action for action in self.arguments for name in action.option_strings}
 
     def error(self, message: str) -> NoReturn:
         message = redaction.redacted(message)
@@ -141,7 +114,7 @@ class Parser(argparse.ArgumentParser):
                 named.append(value)
             else:
                 options.append(word)
-        if not any(map(self._gives_positional, self._options())):
+        if not any(map(self._gives_positional, self.options)):
             return [*options, *positionals, *words[at:]]
         first = self._positional_actions()[0]
         if len(named) > 1 and first.nargs != "*":
@@ -164,10 +137,10 @@ class Parser(argparse.ArgumentParser):
 
     def _check_command(self, word: str) -> None:
         if word not in self.commands:
-            if f"--{word}" in self.visible_options:
+            if f"--{word}" in self.options:
                 suggestion = f". Did you mean '--{word}'?"
             else:
-                suggestion = _suggest_current(word, self.commands)
+                suggestion = did_you_mean(word, self.commands)
             self.error(f"unknown {self._command_noun} {word!r:.80}{suggestion}")
 
     def _is_option(self, word: str) -> bool:
@@ -175,8 +148,8 @@ class Parser(argparse.ArgumentParser):
         name = word.partition("=")[0] if word.startswith("--") else word[:2]
         matches = self._matches(name)
         if len(matches) > 1:
-            shown = [each for each in matches if each in self.visible_options] or matches
-            self.error(f"ambiguous option {name!r}. Did you mean {' or '.join(map(repr, shown))}?")
+            choices = " or ".join(map(repr, matches))
+            self.error(f"ambiguous option {name!r}. Did you mean {choices}?")
         is_cut = not word.startswith("--") and word != name  # such as -city
         if matches and not (is_cut and self._gives_positional(name)):
             return True
@@ -187,37 +160,26 @@ class Parser(argparse.ArgumentParser):
 
     def _option_hint(self, name: str) -> str:
         """Return the advice for an unknown option, or ""."""
-        if any(name in command.visible_options for command in self.commands.values()):
+        if any(name in command.options for command in self.commands.values()):
             return f". Put it after the {self._command_noun}"
         if name == "--connect":
             return ". This command does not connect to a database"
-        names = [each for each in self._options() if spellings(each)[0] in self.visible_options]
-        if hint := _suggest_current(name, [each for each in names if each.startswith("--")]):
+        if hint := did_you_mean(name, [each for each in self.options if each.startswith("--")]):
             return hint
         if self._positional_actions() and not self.commands and not name.startswith("--"):
             return ". Put -- before an argument that starts with '-'"
         return ""
 
-    def _options(self) -> dict[str, argparse.Action]:
-        return {name: action for action in self.arguments for name in action.option_strings}
-
     def _matches(self, name: str) -> list[str]:
         """Return the option with this name, or else the long options that it abbreviates."""
-        options = self._options()
+        options = self.options
         if name in options:
             return [name]
-        matches = [each for each in options if name.startswith("--") and each.startswith(name)]
-        return [each for each in matches if each not in _YIELDING] or matches
+        return [each for each in options if name.startswith("--") and each.startswith(name)]
 
     def _option(self, name: str) -> argparse.Action | None:
         matches = self._matches(name)
-        return self._options()[matches[0]] if len(matches) == 1 else None
-
-
-def _suggest_current(name: str, candidates: Collection[str]) -> str:
-    """Like `did_you_mean`, but suggest the current name if the nearest candidate is an alias."""
-    found = nearest(name, candidates)
-    return "" if found is None else f". Did you mean {spellings(found)[0]!r}?"
+        return self.options[matches[0]] if len(matches) == 1 else None
 
 
 def one_of(choices: Collection[str]) -> dict[str, Any]:

@@ -9,7 +9,6 @@ from typing import Any
 from velocity.py.api.connect import TOKEN_MAX
 from velocity.py.config.tls import TLSConfig
 from velocity.py.records.enums import StorageMode
-from velocity.py.runtime.aliases import spellings
 from velocity.py.runtime.text import decode_text
 from velocity.py.tools.cli.common.arguments import Parser, one_of
 from velocity.py.tools.cli.common.settings import DATA_DIR_VARIABLE, Settings, warn
@@ -50,14 +49,6 @@ def add_command(
     parser.summary, parser.examples = summary, lines
     parser.set_defaults(run=run, on_database=False)
     return parser
-
-
-def add_aliases(commands: Any) -> None:
-    """Register the aliases of the commands that have been added."""
-    for name, parser in list(commands.choices.items()):
-        for alias in spellings(name)[1:]:
-            description = f"Alias of 'velocity {name}'."
-            commands.add_parser(alias, parents=[parser], add_help=False, description=description)
 
 
 def add_json(parser: Parser, help: str = "output the result as one JSON object") -> None:
@@ -125,17 +116,6 @@ def source_of(options: argparse.Namespace) -> str:
 def comma_separated(text: str) -> list[str]:
     """Parse a list of fields or values that are separated by commas."""
     return [name.strip() for name in text.split(",")]
-
-
-def add_files(parser: Parser, help: str) -> None:
-    """Add -d to a command that works on files directly.
-
-    The other options of add_database are accepted, but cause an error or a warning.
-    """
-    add_data_dir(parser, f"{help} (default: $VELOCITY_DATA_DIR)")
-    parser.add_compatibility_option("--storage-mode", **one_of(_DURABLE_MODES))
-    for name in ("--connect", "--tls-ca", "--tls-cert", "--tls-key"):
-        parser.add_compatibility_option(name)
 
 
 def add_connection(parser: Parser, help: str) -> None:
@@ -248,12 +228,7 @@ def add_mode(parser: Parser, option: str, default: str = DEFAULT_MODE) -> None:
 
 
 def data_dir(options: argparse.Namespace) -> str:
-    """Return the data directory for an operation that needs its files. Rejects --connect."""
-    if getattr(options, "connect", None) is not None:
-        raise InputError(
-            "this operation works on files and does not support --connect. "
-            "Run it on the machine that has them, with --data-dir"
-        )
+    """Return the data directory for an operation that needs its files."""
     return str(Settings(options).data_dir())
 
 
@@ -275,5 +250,3 @@ def warn_of_unused_flags(options: argparse.Namespace) -> None:
         warn(options, "--timeout has no effect without --connect")
     if options.storage_mode and is_remote:
         warn(options, "--storage-mode has no effect with --connect")
-    elif options.storage_mode and options.command in ("verify", "restore"):
-        warn(options, "--storage-mode has no effect on this command")

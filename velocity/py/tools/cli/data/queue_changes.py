@@ -24,12 +24,11 @@ from velocity.py.tools.formats.errors import InputError
 
 
 def add_actions(actions: Any) -> None:
-    for name in ("revive", "retry"):
-        parser = add_action(actions, name, run_revive, "make dead jobs ready again", "--all")
-        parser.add_argument("ids", nargs="*", default=[], metavar="id", help="id of a dead job")
-        parser.add_argument("--all", action="store_true", help="revive all dead jobs")
-        add_topic(parser, "with --all, revive only the jobs of this topic")
-        add_json(parser)
+    parser = add_action(actions, "revive", run_revive, "make dead jobs ready again", "--all")
+    parser.add_argument("ids", nargs="*", default=[], metavar="id", help="id of a dead job")
+    parser.add_argument("--all", action="store_true", help="revive all dead jobs")
+    add_topic(parser, "with --all, revive only the jobs of this topic")
+    add_json(parser)
 
     summary = "cancel jobs by their ids, or all that are in one state"
     parser = add_action(actions, "cancel", run_cancel, summary, "welcome-ada")

@@ -45,9 +45,7 @@ def run_completion(options: argparse.Namespace, program: Parser) -> int:
 
 
 def _annotate(parser: Parser, files: object) -> None:
-    """Change a parser so that shtab completes paths, and offers only current names."""
-    for alias in parser.commands.keys() - parser.visible_commands.keys():
-        del parser.commands[alias]
+    """Change a parser so that shtab completes paths."""
     parser.description = parser.summary
     for action in parser.arguments:
         if action.choices is parser.commands:

@@ -10,7 +10,6 @@ from typing import Any
 
 from velocity._core.plurals import counted
 from velocity._core.suggestions import did_you_mean
-from velocity.py.runtime.aliases import spellings
 from velocity.py.runtime.extras import missing_extra
 from velocity.py.tools.cli.common.arguments import EXIT_INPUT, Parser
 from velocity.py.tools.cli.common.console import print_notice
@@ -110,22 +109,21 @@ def _available(program: Parser) -> dict[str, Parser]:
     """Return the commands that the shell offers: those that work on a database."""
     return {
         name: parser
-        for name, parser in program.visible_commands.items()
+        for name, parser in program.commands.items()
         if parser.get_default("on_database") and name != "shell"
     }
 
 
 def _command(name: str, program: Parser) -> Parser:
-    """Look up a command by its name or alias. Raises InputError if the shell does not offer it."""
+    """Look up a command by its name. Raises InputError if the shell does not offer it."""
     available = _available(program)
     if name not in program.commands:
         suggestion = did_you_mean(name, [*available, "help", *EXIT_COMMANDS])
         hint = suggestion or ". Type 'help' to list the commands"
         raise InputError(f"unknown command {name!r:.80}{hint}")
-    current = spellings(name)[0]
-    if current not in available:
+    if name not in available:
         raise InputError(f"command {name!r} is not available in the shell")
-    return available[current]
+    return available[name]
 
 
 def _run(words: list[str], database: list[str], program: Parser, main: Main) -> int:
@@ -137,7 +135,9 @@ def _run(words: list[str], database: list[str], program: Parser, main: Main) -> 
         else:
             print(f"{command_list(_available(program))}\n\n{HELP_FOOTER}")
         return 0
-    _command(name, program)
+    parser = _command(name, program)
+    if not parser.commands and "--storage-mode" not in parser.options:  # it works on files
+        database = [each for each in database if not each.startswith("--storage-mode=")]
     try:
         return main([name, *database, *arguments])
     except SystemExit as end:  # the parser has printed its error or help, or a signal has arrived
@@ -152,5 +152,5 @@ def _database_arguments(options: argparse.Namespace) -> list[str]:
     credentials = "tls_ca", "tls_cert", "tls_key", "token_file"
     for name in ("data_dir", "storage_mode", "connect", "timeout", *credentials):
         if value := getattr(options, name):
-            arguments += [f"--{name.replace('_', '-')}", str(value)]
+            arguments.append(f"--{name.replace('_', '-')}={value}")
     return arguments

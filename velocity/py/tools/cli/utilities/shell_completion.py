@@ -60,14 +60,14 @@ class Completions:
         parser, arguments = self._commands.get(before[0]), before[1:]
         if parser is not None and parser.commands:
             if not arguments and not word.text.startswith("-"):
-                return _words(parser.visible_commands, word.text)
+                return _words(parser.commands, word.text)
             name = arguments.pop(0) if arguments else parser.default_command
             parser = parser.commands.get(name or "")
         if parser is None:
             return []
         action, given = _next_argument(parser, arguments, word.is_json)
         if word.text.startswith("-") and not (action and action.option_strings):
-            return _words(parser.visible_options, word.text)
+            return _words(parser.options, word.text)
         if action is None:
             return []
         if action.choices:
@@ -91,10 +91,8 @@ def _next_argument(
         if option is not None:
             positionals = [action for action in positionals if action.dest != option.dest]
             given[option.dest], option = word, None
-        elif word in parser.visible_options:
-            option = (
-                None if parser.visible_options[word].nargs == 0 else parser.visible_options[word]
-            )
+        elif word in parser.options:
+            option = None if parser.options[word].nargs == 0 else parser.options[word]
         elif positionals and not word.startswith("--"):
             given[positionals[0].dest] = word
             if positionals[0].nargs not in ("*", "+"):

@@ -13,8 +13,7 @@ export async function getStatus() {
     return null;
   });
   if (!health) return {info, health};
-  const checks = Object.entries(health.checks).filter(([name]) => !info.aliases.includes(name));
-  return {info, health: {ok: health.ok, checks: checks.map(checkOf)}};
+  return {info, health: {ok: health.ok, checks: Object.entries(health.checks).map(checkOf)}};
 }
 
 function checkOf([name, text]) {

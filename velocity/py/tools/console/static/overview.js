@@ -68,7 +68,7 @@ export class Overview {
         isMeasured && operations(history.operations), health && checks(health)),
       isMeasured && slow && slowQueries(slow));
     this.#disclosure.hidden = !stats;
-    if (stats) update(this.#counters, counters(stats, info.aliases));
+    if (stats) update(this.#counters, counters(stats));
   }
 }
 
@@ -126,9 +126,9 @@ function slowQueries(queries) {
     : empty("No slow queries", "Queries that exceed the slow_query setting are listed here."));
 }
 
-function counters(stats, aliases) {
-  const shown = Object.entries(stats).filter(([name, value]) =>
-    ["number", "bigint"].includes(typeof value) && !aliases.includes(name));
+function counters(stats) {
+  const shown = Object.entries(stats).filter(([, value]) =>
+    ["number", "bigint"].includes(typeof value));
   return el("dl", {class: "counters"}, shown.map(([name, value]) => el("div", {},
     el("dt", {}, el("code", {}, name)), el("dd", {}, value.toLocaleString("en")))));
 }
