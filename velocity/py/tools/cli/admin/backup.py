@@ -49,9 +49,8 @@ def add_commands(commands: Any) -> None:
         "restore a database from backups",
         ["restore -d restored full.vdb incremental.vdb"],
     )
-    add_data_dir(
-        parser, "new or empty data directory to restore into (default: $VELOCITY_DATA_DIR)"
-    )
+    add_data_dir(parser, "new or empty directory to restore into (default: $VELOCITY_DATA_DIR)")
+    parser.set_defaults(storage_mode=None)
     parser.add_argument(
         "file", nargs="+", help="a full backup, then its incremental backups from oldest to newest"
     )
