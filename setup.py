@@ -29,9 +29,6 @@ if sys.platform in ("win32", "cygwin", "msys"):
         "VelocityDB does not support Windows. Install it in WSL 2, which runs Linux on Windows: "
         "https://learn.microsoft.com/windows/wsl/install"
     )
-REQUIRED = re.search(r'requires-python = ">=(.*)"', Path("pyproject.toml").read_text())[1]
-if sys.version_info < tuple(map(int, REQUIRED.split("."))):
-    sys.exit(f"VelocityDB requires Python {REQUIRED} or newer, got {sys.version.split()[0]}")
 
 import Cython
 from setuptools import Extension, setup
@@ -144,6 +141,19 @@ C_FLAGS = [
     "-Wno-unused-parameter",
     "-Werror=incompatible-pointer-types",
 ]
+
+
+def require_python() -> None:
+    """Exit on an old interpreter. Installers check this too, but an in-place build does not."""
+    required = re.search(r'requires-python = ">=(.*)"', Path("pyproject.toml").read_text())[1]
+    if sys.version_info < tuple(map(int, required.split("."))):
+        sys.exit(f"VelocityDB requires Python {required} or newer, got {sys.version.split()[0]}")
+
+
+def require_dict_get() -> None:
+    """Exit if Cython's source lacks the function that SAFE_DICT_GET patches."""
+    if DICT_GET not in (Path(Cython.__file__).parent / "Utility/Optimize.c").read_text("utf-8"):
+        sys.exit(f"Cython {Cython.__version__} has changed dict.get. Update DICT_GET in setup.py")
 
 
 def build_flags() -> list[str]:
@@ -306,8 +316,6 @@ class BuildExtensions(build_ext):
         def step() -> list[str]:
             subprocess.run([sys.executable, "-c", CYTHON, *arguments], check=True)
             code = Path(output).read_text("utf-8")
-            if DICT_GET.partition("(")[0] in code and DICT_GET not in code:
-                sys.exit(f"Cython {Cython.__version__} has changed dict.get. Update DICT_GET")
             Path(output).write_text(code.replace(DICT_GET, SAFE_DICT_GET), "utf-8")
             return Path(f"{output}.dep").read_text().split()
 
@@ -383,6 +391,8 @@ class BuildWheel(bdist_wheel):
         super().run()
 
 
+require_python()
+require_dict_get()
 setup(
     **metadata(),
     cmdclass={"build_ext": BuildExtensions, "bdist_wheel": BuildWheel},

@@ -11,7 +11,7 @@
 #include "base/base.h"
 
 #define CHECK(x) ((x) ? (void)0 : check_failed(#x, __FILE__, __LINE__))
-static inline _Noreturn void check_failed(const char *what, const char *file, int line) {
+[[noreturn]] static inline void check_failed(const char *what, const char *file, int line) {
     fprintf(stderr, "fuzz: does not hold: %s (%s:%d)\n", what, file, line);
     abort();
 }

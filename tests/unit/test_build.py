@@ -169,3 +169,27 @@ def test_a_wrong_setting_is_named(tree, variable):
     done = tree.build(**{variable: "absent"})
     assert done.returncode == 1
     assert variable in done.stderr and "absent" in done.stderr and "Traceback" not in done.stderr
+
+
+def test_a_compiler_without_c23_is_named(tree):
+    compiler = tree.root / "old-cc"
+    compiler.write_text('#!/bin/sh\ncase "$*" in *-std=gnu23*) exit 1;; esac\nexec cc "$@"')
+    compiler.chmod(0o755)
+    done = tree.build(CC="./old-cc")
+    assert done.returncode == 1
+    assert done.stderr.startswith("The C compiler must support C23, but ./old-cc does not")
+
+
+@pytest.mark.parametrize(
+    ("name", "old", "new", "message"),
+    [
+        ("pyproject.toml", 'requires-python = ">=3', 'requires-python = ">=4', "requires Python 4"),
+        ("setup.py", "PyObject* default_value", "PyObject* other", "has changed dict.get"),
+    ],
+)
+def test_an_unsuitable_python_or_cython_is_named(tree, name, old, new, message):
+    path = tree.root / name
+    path.write_text(path.read_text().replace(old, new))
+    done = tree.build()
+    assert done.returncode == 1
+    assert message in done.stderr and "Traceback" not in done.stderr

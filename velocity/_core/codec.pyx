@@ -10,7 +10,7 @@ from velocity._core.limits cimport BYTES_PER_OFFER, copied_bytes, offer_gil
 
 from velocity._core.errors import SchemaError
 
-cdef extern from "<stdbool.h>":
+cdef extern from *:
     ctypedef bint c_bool "bool"
 
 cdef extern from "base/base.h":

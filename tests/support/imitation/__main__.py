@@ -17,7 +17,7 @@ HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[2]
 OUT = ROOT / "build" / "imitation"
 CORE = Path("velocity", "_core")
-CC = "cc", "-O1", "-g", "-fPIC", "-pthread", "-Werror=implicit-function-declaration"
+CC = "cc", "-std=gnu23", "-O1", "-g", "-fPIC", "-pthread", "-Werror=implicit-function-declaration"
 # The tests would also pass if the imitation had no effect.
 CANARY = """
 import mmap, sys

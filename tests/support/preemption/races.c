@@ -70,7 +70,7 @@ static void last_name_is_refused_inline(void) {
 static projection_node nodes[] = {{.first = 1, .count = 1}, {.name = NAME, .size = sizeof NAME}};
 
 static void project(void) {
-    _Alignas(8) uint8_t empty[128] = {sizeof empty};
+    alignas(8) uint8_t empty[128] = {sizeof empty};
     vel_record r;
     vel_buffer out = {0};
     record_read(empty, &r);

@@ -11,7 +11,7 @@
 
 #include <errno.h>
 #include <pthread.h>
-#include <stdbool.h>
+#include <stdckdint.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -24,16 +24,7 @@
 
 /* The compiler warns about an ignored status. To ignore one on purpose, cast it to void and state
  * the reason. */
-#ifdef __has_c_attribute
-#if __has_c_attribute(nodiscard)
-#define VEL_NODISCARD [[nodiscard]]
-#endif
-#endif
-#ifndef VEL_NODISCARD
-#define VEL_NODISCARD
-#endif
-
-typedef enum VEL_NODISCARD {
+typedef enum [[nodiscard]] {
     VEL_OK = 0,
     VEL_NOT_FOUND = 1,        /* the key does not exist */
     VEL_MISMATCH = 2,         /* a precondition of the batch is unmet; nothing was changed */

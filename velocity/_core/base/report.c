@@ -12,8 +12,8 @@ typedef struct {
     uint32_t count;
 } report_queue;
 
-static _Thread_local bool capturing;
-static _Thread_local report_queue captured;
+static thread_local bool capturing;
+static thread_local report_queue captured;
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;  /* innermost; guards the rest */
 static pthread_cond_t idle;

@@ -15,8 +15,8 @@
 #define HOT_SET_NAME "HOTSET"
 #define HOT_BLOCK_KEYS 4096u
 #define HOT_HEAT_BITS 2
-_Static_assert(CACHE_HEAT_MAX >> HOT_HEAT_BITS == 0, "a key has space for every heat");
-_Static_assert(TABLE_TAG_BITS + HOT_HEAT_BITS == 32, "a key has 32 bits");
+static_assert(CACHE_HEAT_MAX >> HOT_HEAT_BITS == 0, "a key has space for every heat");
+static_assert(TABLE_TAG_BITS + HOT_HEAT_BITS == 32, "a key has 32 bits");
 
 /* A cached document: its tag, and its heat (cache_heat). */
 typedef uint32_t hot_key;

@@ -9,7 +9,7 @@
 
 #define PREFETCH_BLOCKS 16u                /* prefetch distance */
 #define FREE_SPACE_MIN ((uint64_t)1 << 20)  /* bytes that a save leaves to other writers */
-_Static_assert(HOT_BLOCK_KEYS >= TABLE_WALK_MIN, "a step of a walk fits in a block");
+static_assert(HOT_BLOCK_KEYS >= TABLE_WALK_MIN, "a step of a walk fits in a block");
 
 /* --- the cache's documents -------------------------------------------------------------------- */
 

@@ -18,7 +18,7 @@
 /* The log pointer: the header bits that are the same whether the record is in memory or cold. They
  * hold the log address, the operation's size as a size_class, and the expiry flag. */
 #define BLOCK_LOG_POINTER (BLOCK_VISITED - 1)
-_Static_assert(LOG_ADDRESS_BITS + SIZE_CLASS_BITS == 61, "a header has 64 bits");
+static_assert(LOG_ADDRESS_BITS + SIZE_CLASS_BITS == 61, "a header has 64 bits");
 
 VEL_INLINE uint64_t block_header_make(uint64_t address, uint32_t record_size, bool expires) {
     return address | (uint64_t)size_class(op_size(record_size)) << LOG_ADDRESS_BITS |

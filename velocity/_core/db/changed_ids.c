@@ -13,7 +13,7 @@ typedef struct {
     uint32_t collection, id_size;
 } trailer;
 
-_Static_assert(ID_SIZE_MAX + sizeof(trailer) <= RING_MIN, "an entry must fit");
+static_assert(ID_SIZE_MAX + sizeof(trailer) <= RING_MIN, "an entry must fit");
 
 void changed_ids_open(vel_changed_ids *x, uint64_t max_memory) {
     *x = (vel_changed_ids){.capacity = RING_MAX};

@@ -13,7 +13,7 @@ const char *const job_field_names[JOB_FIELDS] = {
     [SETTING_KEEP_DEAD] = "keep_dead", [SETTING_KEY_LIMIT] = "key_limit",
     [JOB_RELEASED] = "released",
 };
-_Static_assert(JOB_FIELDS <= 32, "job_view.present has a bit for each field");
+static_assert(JOB_FIELDS <= 32, "job_view.present has a bit for each field");
 
 static job_field field_named(const uint8_t *name, size_t size) {
     job_field f = JOB_FIELDS - 1;

@@ -33,8 +33,8 @@ void immutable_buffer_free(immutable_buffer *t);
 /* There are at most four: the checkpointer's, a writer's, one started when neither could be
  * flushed, and that of a rollback. */
 #define IMMUTABLE_MAX 4u
-_Static_assert(2 * (IMMUTABLE_MAX + 1) <= MERGE_TREES_MAX,
-               "the reader has two trees per write buffer");
+static_assert(2 * (IMMUTABLE_MAX + 1) <= MERGE_TREES_MAX,
+              "the reader has two trees per write buffer");
 
 #define LOOKUPS_JUDGED 2048u  /* lookups between two decisions on packing the keydirs */
 

@@ -16,9 +16,9 @@ VEL_INLINE vel_cell of_ints(step_op op, int64_t a, int64_t b) {
     if (op == STEP_DIVIDE)
         return b && is_exact(a) && is_exact(b) ? cell_float((double)a / (double)b)
                                                : cell_declined();
-    bool overflow = op == STEP_ADD        ? __builtin_add_overflow(a, b, &result)
-                    : op == STEP_SUBTRACT ? __builtin_sub_overflow(a, b, &result)
-                                          : __builtin_mul_overflow(a, b, &result);
+    bool overflow = op == STEP_ADD        ? ckd_add(&result, a, b)
+                    : op == STEP_SUBTRACT ? ckd_sub(&result, a, b)
+                                          : ckd_mul(&result, a, b);
     return cell_make(overflow ? CELL_DECLINED : CELL_INT, result);
 }
 
@@ -103,7 +103,7 @@ static vel_cell of_others(vel_evaluator *x, const program_step *s, vel_cell a, v
     if (op != STEP_SUBTRACT) return cell_declined();
     if (!read_time(b, &from)) return shifted(x, a, b, -1);
     if (!read_time(a, &to) || cell_is_naive(a) != cell_is_naive(b) ||
-        __builtin_sub_overflow(to, from, &span))
+        ckd_sub(&span, to, from))
         return cell_declined();
     return cell_make(CELL_INT, span / 1000 - (span % 1000 < 0));
 }

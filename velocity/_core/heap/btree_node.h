@@ -60,12 +60,12 @@ typedef struct {
     node_slot slots[];
 } btree_node;
 
-_Static_assert(sizeof(node_slot) == 8, "slots are two words");
-_Static_assert(sizeof(btree_node) == 28, "no holes in the header");
-_Static_assert(sizeof(btree_node) + 3 * (sizeof(node_slot) + 4 + BTREE_KEY_MAX) <= BTREE_NODE_SIZE,
-               "a split leaves keys on both sides");
-_Static_assert(sizeof(btree_node) + 3 * (sizeof(node_slot) + 4 + SMALL_KEY_MAX) <= SMALL_SIZE,
-               "and so does that of a small node");
+static_assert(sizeof(node_slot) == 8, "slots are two words");
+static_assert(sizeof(btree_node) == 28, "no holes in the header");
+static_assert(sizeof(btree_node) + 3 * (sizeof(node_slot) + 4 + BTREE_KEY_MAX) <= BTREE_NODE_SIZE,
+              "a split leaves keys on both sides");
+static_assert(sizeof(btree_node) + 3 * (sizeof(node_slot) + 4 + SMALL_KEY_MAX) <= SMALL_SIZE,
+              "and so does that of a small node");
 
 /* The link of an inner node's slot. For a short suffix the upper five bits hold its size and the
  * others the child. For a suffix that continues in the heap the upper bits are LINK_LONG, and the
@@ -75,9 +75,9 @@ _Static_assert(sizeof(btree_node) + 3 * (sizeof(node_slot) + 4 + SMALL_KEY_MAX) 
 #define LINK_LONG (NODE_HEAD_SIZE + 1)
 #define LINK_AT_BITS 12
 #define LINK_AT (((uint32_t)1 << LINK_AT_BITS) - 1)
-_Static_assert(SLAB_REF_BITS - NODE_REF_SHIFT <= LINK_CHILD_BITS, "a reference fits");
-_Static_assert(BTREE_NODE_SIZE <= LINK_AT + 1 &&
-               BTREE_KEY_MAX < 1u << (LINK_CHILD_BITS - LINK_AT_BITS), "a place fits");
+static_assert(SLAB_REF_BITS - NODE_REF_SHIFT <= LINK_CHILD_BITS, "a reference fits");
+static_assert(BTREE_NODE_SIZE <= LINK_AT + 1 &&
+              BTREE_KEY_MAX < 1u << (LINK_CHILD_BITS - LINK_AT_BITS), "a place fits");
 
 /* A key with the child to its right, outside of any node. */
 typedef struct {

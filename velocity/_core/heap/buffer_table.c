@@ -5,7 +5,7 @@
 #define SLOTS_MIN 256u
 #define OFFSET_BITS 16
 #define CHUNKS_MAX 0xFFFFu
-_Static_assert(WRITE_BUFFER_CHUNK_MAX <= 1u << OFFSET_BITS, "a slot has the offset of any entry");
+static_assert(WRITE_BUFFER_CHUNK_MAX <= 1u << OFFSET_BITS, "a slot has the offset of any entry");
 
 struct buffer_table {
     uint64_t *slots;

@@ -198,7 +198,7 @@ uint64_t slab_block_size(const vel_slab *s, vel_ref ref) {
 /* Opening and closing a slab. */
 
 vel_status slab_open(vel_slab *s, uint64_t budget) {
-    _Static_assert(sizeof(region) == 32, "128 regions a page");
+    static_assert(sizeof(region) == 32, "128 regions a page");
     memset(s, 0, sizeof *s);
     struct slab_private *p = calloc(1, sizeof *p);
     if (!p) return VEL_E_NOMEM;

@@ -3,8 +3,8 @@
 
 #include "runs/fixed_keys.h"
 
-_Static_assert(KEYSPACE_ID_SIZE + KEYDIR_KEY_SIZE == FIXED_KEY_SIZE, "a key is a fixed_key");
-_Static_assert(BLOCK_LOG_POINTER >> FIXED_POINTER_BITS == 0, "a pointer fits in a fixed_key");
+static_assert(KEYSPACE_ID_SIZE + KEYDIR_KEY_SIZE == FIXED_KEY_SIZE, "a key is a fixed_key");
+static_assert(BLOCK_LOG_POINTER >> FIXED_POINTER_BITS == 0, "a pointer fits in a fixed_key");
 
 static merge_iter *reader_of(const keydir_cursor *m) {
     return keyspaces_reader(&m->e->keyspaces, m->c->keydir);

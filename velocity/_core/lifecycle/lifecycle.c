@@ -118,7 +118,7 @@ static vel_status warm_up_now(vel_engine *e, vel_error *error) {
 
 /* Reserve part of max_memory for the write buffer. Data that is already loaded may occupy it. */
 static void reserve_write_buffer(vel_engine *e) {
-    _Static_assert(HEADROOM_BYTES_MAX <= WRITE_BUFFER_FULL, "the headroom must fit at open");
+    static_assert(HEADROOM_BYTES_MAX <= WRITE_BUFFER_FULL, "the headroom must fit at open");
     if (!e->slab.budget || !e->directory) return;
     uint64_t part = e->options.max_memory / 16;
     uint64_t limit = part < WRITE_BUFFER_FULL ? part : WRITE_BUFFER_FULL;

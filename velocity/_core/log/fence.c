@@ -21,7 +21,7 @@ static int read_line(int fd, char block[BLOCK], size_t *size) {
 }
 
 int fence_read_line(const vel_directory *in, bool uncached, char line[LOCK_LINE_MAX]) {
-    _Alignas(BLOCK) char block[BLOCK];
+    alignas(BLOCK) char block[BLOCK];
     size_t size = 0;
     int fd = file_open_at(in->fd, LOCK_NAME, O_RDONLY | (uncached ? platform_uncached_flag() : 0));
     int e = fd < 0 ? errno : read_line(fd, block, &size);

@@ -6,7 +6,6 @@
 #ifndef VEL_PLATFORM_CGROUP_H
 #define VEL_PLATFORM_CGROUP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Set *bytes to the memory that the kernel cannot discard. Returns false if that is unknown. */

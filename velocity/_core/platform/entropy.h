@@ -5,7 +5,6 @@
 #ifndef VEL_PLATFORM_ENTROPY_H
 #define VEL_PLATFORM_ENTROPY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Get at most 256 bytes. On failure returns false and sets errno. */

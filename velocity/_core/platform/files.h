@@ -7,7 +7,6 @@
 #define VEL_PLATFORM_FILES_H
 
 #include <fcntl.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/stat.h>

@@ -5,7 +5,6 @@
 #ifndef VEL_PLATFORM_LOCKS_H
 #define VEL_PLATFORM_LOCKS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Whether `fd` is on a local file system, whose locks this kernel enforces. Network file systems,

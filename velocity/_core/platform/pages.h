@@ -6,7 +6,6 @@
 #ifndef VEL_PLATFORM_PAGES_H
 #define VEL_PLATFORM_PAGES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Round up to a multiple of the page size. */

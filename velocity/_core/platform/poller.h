@@ -8,7 +8,6 @@
 #ifndef VEL_POLLER_H
 #define VEL_POLLER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { POLLER_READ = 1, POLLER_WRITE = 2, POLLER_ENDED = 4 };

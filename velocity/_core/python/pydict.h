@@ -1,8 +1,8 @@
 /* pydict.h: iterates over an exact dict without a function call per entry.
  *
- * Since CPython 3.11, a dict whose keys are all str stores its entries in one array, in order. The
- * interpreter's internal header describes this array for the version being compiled for. Other
- * dicts and other versions use PyDict_Next (290 instructions instead of 60 for five fields).
+ * A dict whose keys are all str stores its entries in one array, in order. The interpreter's
+ * internal header describes this array for the version being compiled for. Other dicts, and future
+ * versions, use PyDict_Next (290 instructions instead of 60 for five fields).
  *
  * Requires: the GIL, or the dict's critical section.
  */
@@ -13,9 +13,8 @@
 
 #include "base/base.h"
 
-#if PY_VERSION_HEX >= 0x030B0000 && PY_VERSION_HEX < 0x03100000 && !defined(PYPY_VERSION)
+#if PY_VERSION_HEX < 0x03100000
 #define PYDICT_LAYOUT_KNOWN 1
-#undef _PyGC_FINALIZED  /* a macro in 3.12's public header, but a function in its internal one */
 #ifndef Py_BUILD_CORE
 #define Py_BUILD_CORE 1
 #include "internal/pycore_dict.h"

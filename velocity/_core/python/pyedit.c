@@ -97,7 +97,7 @@ static bool add_operator(compiler *c, PyObject *name, PyObject *paths) {
 }
 
 int edits_encode(PyObject *update, vel_names *names, vel_buffer *out) {
-    _Static_assert(EDITS_MAX < 0x80, "the count takes one byte");
+    static_assert(EDITS_MAX < 0x80, "the count takes one byte");
     compiler c = {.names = names, .out = out};
     size_t start = out->size;
     if (buffer_reserve(out, 1)) return 0;

@@ -5,7 +5,7 @@
 
 #define SHAPES 16  /* cached per collection, indexed by the hash of their numbers */
 
-#if defined(Py_GIL_DISABLED) || defined(PYPY_VERSION) || PY_VERSION_HEX >= 0x03100000
+#if defined(Py_GIL_DISABLED) || PY_VERSION_HEX >= 0x03100000
 #define SHAPES_USED 0
 #else
 #define SHAPES_USED 1

@@ -72,7 +72,7 @@ vel_status runs_merge(vel_runs *r, const vel_directory *in, const merge_pick *x,
 
 #define MERGE_TREES_MAX 10u
 #define MERGE_SOURCES_MAX 128u
-_Static_assert(RUNS_MAX + MERGE_TREES_MAX <= MERGE_SOURCES_MAX, "a power of two that has them all");
+static_assert(RUNS_MAX + MERGE_TREES_MAX <= MERGE_SOURCES_MAX, "a power of two that has them all");
 
 /* An input of a merge iterator: a run, or a B-tree whose keys all have the same sign. */
 typedef struct {

@@ -9,7 +9,7 @@
 #define RECENT_MAX 65536u   /* recent inserts that a delete is matched against */
 #define TRIAL_ENTRIES 32768u  /* entries after which cancel_pairs stops if it finds few pairs */
 
-_Static_assert(WRITE_BUFFER_SLACK >= RUN_SLACK, "read in place");
+static_assert(WRITE_BUFFER_SLACK >= RUN_SLACK, "read in place");
 
 VEL_INLINE bool are_equal(const uint8_t *a, const uint8_t *b) {
     uint32_t size = load_u32(a);

@@ -12,8 +12,8 @@
 
 static const char RUN_MANIFEST_MAGIC[8] = {'V', 'E', 'L', 'R', 'U', 'N', 'S', '1'};
 
-_Static_assert(sizeof(run_info) == 40 && sizeof(run_manifest_tree) == 40 &&
-                   sizeof(run_manifest_segment) == 40, "items are read in place");
+static_assert(sizeof(run_info) == 40 && sizeof(run_manifest_tree) == 40 &&
+                  sizeof(run_manifest_segment) == 40, "items are read in place");
 
 static void run_manifest_path(char *out, size_t size, const vel_directory *in) {
     snprintf(out, size, "%.1000s/RUNS", in->path);

@@ -22,7 +22,7 @@ VEL_INLINE bool rescale(vel_decimal *d, int exponent) {
     if (vel_likely(d->exponent <= exponent)) return true;
     __int128 scaled = d->coefficient;
     for (int left = d->exponent - exponent; left;)
-        if (__builtin_mul_overflow(scaled, (__int128)next_power(&left), &scaled)) return false;
+        if (ckd_mul(&scaled, scaled, (__int128)next_power(&left))) return false;
     *d = (vel_decimal){scaled, exponent};
     return true;
 }
@@ -118,7 +118,7 @@ bool decimal_to_float(vel_decimal d, double *out) {
 bool decimal_add(vel_decimal a, vel_decimal b, vel_decimal *out) {
     if (!rescale(&a, b.exponent) || !rescale(&b, a.exponent)) return false;
     out->exponent = a.exponent;
-    return !__builtin_add_overflow(a.coefficient, b.coefficient, &out->coefficient);
+    return !ckd_add(&out->coefficient, a.coefficient, b.coefficient);
 }
 
 #define LOW_LIMIT (powers[POWER_MAX])
@@ -132,12 +132,12 @@ long_decimal long_decimal_of(vel_decimal d) {
 /* Set the low part, and carry its excess. */
 VEL_INLINE void set_low(long_decimal *a, __int128 low) {
     long_decimal parts = long_decimal_of((vel_decimal){low, 0});
-    a->overflowed |= __builtin_add_overflow(a->high, parts.high, &a->high);
+    a->overflowed |= ckd_add(&a->high, a->high, parts.high);
     a->low = parts.low;
 }
 
 static void multiply_coefficient(long_decimal *a, int64_t factor) {
-    a->overflowed |= __builtin_mul_overflow(a->high, (__int128)factor, &a->high);
+    a->overflowed |= ckd_mul(&a->high, a->high, (__int128)factor);
     set_low(a, (__int128)a->low * factor);
 }
 
@@ -177,13 +177,13 @@ static __attribute__((noinline)) void add_with_carry(long_decimal *sum, vel_deci
         int left = abs(sum->exponent - d.exponent);
         for (coarser->exponent -= left; left;) multiply_coefficient(coarser, next_power(&left));
     }
-    sum->overflowed |= term.overflowed || __builtin_add_overflow(sum->high, term.high, &sum->high);
+    sum->overflowed |= term.overflowed || ckd_add(&sum->high, sum->high, term.high);
     set_low(sum, sum->low + term.low);
 }
 
 void long_decimal_add(long_decimal *sum, vel_decimal d) {
     int64_t low;
-    if (sum->exponent == d.exponent && !__builtin_add_overflow(d.coefficient, sum->low, &low) &&
+    if (sum->exponent == d.exponent && !ckd_add(&low, d.coefficient, sum->low) &&
         low > -LOW_LIMIT && low < LOW_LIMIT)
         sum->low = low;
     else
@@ -226,7 +226,7 @@ bool long_decimal_divide(long_decimal a, vel_decimal b, vel_decimal *out) {
 bool decimal_multiply(vel_decimal a, vel_decimal b, vel_decimal *out) {
     if (decimal_is_wide(b)) return !decimal_is_wide(a) && decimal_multiply(b, a, out);
     out->exponent = a.exponent += b.exponent;
-    if (!__builtin_mul_overflow(a.coefficient, b.coefficient, &out->coefficient) &&
+    if (!ckd_mul(&out->coefficient, a.coefficient, b.coefficient) &&
         decimal_valid(*out))
         return true;
     long_decimal product = long_decimal_of(a);

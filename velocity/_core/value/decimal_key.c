@@ -15,7 +15,7 @@ key_anchor decimal_key_anchor(vel_decimal d, bool descending) {
     if (fabs(a.real) < 0x1p53 || !decimal_truncate(d, &a.integer)) return a;
     int side = decimal_order(d, (vel_decimal){a.integer, 0});
     a.exact = !side;
-    a.is_int = !__builtin_add_overflow(a.integer, descending ? side > 0 : -(side < 0), &a.integer);
+    a.is_int = !ckd_add(&a.integer, a.integer, descending ? side > 0 : -(side < 0));
     return a;
 }
 

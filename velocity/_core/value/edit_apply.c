@@ -198,8 +198,8 @@ static uint8_t *calculate(const editor *x, const uint8_t *stored, uint8_t *to) {
     if (a.kind != KIND_INT && a.kind != KIND_FLOAT) return NULL;
     if (a.kind == KIND_FLOAT || b.kind == KIND_FLOAT)
         return float_write(to, adds ? as_float(&a) + as_float(&b) : as_float(&a) * as_float(&b));
-    bool overflows = adds ? __builtin_add_overflow(a.number, b.number, &result)
-                          : __builtin_mul_overflow(a.number, b.number, &result);
+    bool overflows = adds ? ckd_add(&result, a.number, b.number)
+                          : ckd_mul(&result, a.number, b.number);
     return overflows ? NULL : int_write(to, result);
 }
 

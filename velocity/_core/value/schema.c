@@ -10,7 +10,7 @@
 #include <math.h>
 
 #define NAME_SLOTS 2048u
-_Static_assert(NAME_SLOTS >= 2 * SCHEMA_FIELDS_MAX, "by_name is at most half full");
+static_assert(NAME_SLOTS >= 2 * SCHEMA_FIELDS_MAX, "by_name is at most half full");
 
 /* Value types: the field types, plus these. */
 enum { TYPE_NULL = SCHEMA_TYPES, TYPE_UNKNOWN };

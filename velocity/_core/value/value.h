@@ -77,7 +77,7 @@ VEL_INLINE bool time_valid(int64_t utc_us, int64_t east_us) {
 VEL_INLINE int64_t naive_read(const uint8_t *p) {
     int64_t us;
     if (*p == TAG_NAIVE_TIME) return load_i64(p + 1);
-    return __builtin_mul_overflow((int64_t)load_i32(p + 1), DAY_US, &us) ? INT64_MAX : us;
+    return ckd_mul(&us, (int64_t)load_i32(p + 1), DAY_US) ? INT64_MAX : us;
 }
 
 /* Read a varint. Returns the byte after it, or NULL if it is truncated, too long or not in its

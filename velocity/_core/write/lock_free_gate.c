@@ -303,7 +303,7 @@ vel_status lock_free_open(vel_engine *e) {
         o->deterministic || o->monotonic_stamps)
         return VEL_OK;
     void *memory;
-    if (posix_memalign(&memory, _Alignof(lock_free), sizeof(lock_free))) return VEL_E_NOMEM;
+    if (posix_memalign(&memory, alignof(lock_free), sizeof(lock_free))) return VEL_E_NOMEM;
     e->lock_free = memory;
     *e->lock_free = (lock_free){.gate = {close_gate, await_writers}, .e = e, .opening = {1}};
     e->commit_lock.gate = &e->lock_free->gate;

@@ -18,7 +18,7 @@
 #define HEAD_CLOSED 0u
 #define NUMBER_BITS 14
 #define START_NUMBER (THREAD_STRIPES * RING_SIZE)  /* the descriptor of an opening */
-_Static_assert(START_NUMBER < 1u << NUMBER_BITS, "a head has space for every number");
+static_assert(START_NUMBER < 1u << NUMBER_BITS, "a head has space for every number");
 
 VEL_INLINE uint64_t head_make(uint64_t turn, uint64_t number) {
     return turn << NUMBER_BITS | number;

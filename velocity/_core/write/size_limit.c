@@ -12,7 +12,7 @@
 #define OP_OVERHEAD 64u            /* bytes of an operation besides its id and its body */
 #define BATCH_SIZE_MAX 1000000000u /* bytes; the rest of a segment is for the field names */
 
-_Static_assert(OP_HEADER_SIZE + RECORD_HEADER_MAX + 7 <= OP_OVERHEAD, "it must be an upper bound");
+static_assert(OP_HEADER_SIZE + RECORD_HEADER_MAX + 7 <= OP_OVERHEAD, "it must be an upper bound");
 
 static __thread bool is_used_for_entries;
 
