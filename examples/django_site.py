@@ -15,12 +15,12 @@ import django
 from django.conf import settings
 from django.core.cache import cache
 from django.core.management import execute_from_command_line
-from django_tasks import task
+from django.tasks import task
 
 URL = "velocity://./django-data"
 
 settings.configure(
-    INSTALLED_APPS=["django_tasks", "velocity.django"],
+    INSTALLED_APPS=["velocity.django"],
     TASKS={"default": {"BACKEND": "velocity.django.TaskBackend", "OPTIONS": {"url": URL}}},
     CACHES={"default": {"BACKEND": "velocity.django.Cache", "LOCATION": URL}},
 )

@@ -1,24 +1,15 @@
 """Signs with the binding of libsecp256k1 that the extra `colonyos` installs."""
 
-import sys
 from collections.abc import Callable
-from functools import partial
 
-if sys.version_info >= (3, 14):
-    from btclib_secp256k1 import keys, recovery
+from btclib_secp256k1 import keys, recovery
 
-    def key_pair(secret: bytes) -> tuple[Callable[[bytes], bytes], bytes]:
-        """Return a function that signs a digest, and the public key."""
 
-        def sign(digest: bytes) -> bytes:
-            signature, recovery_id = recovery.sign(digest, secret, verify=False)
-            return signature + bytes([recovery_id])
+def key_pair(secret: bytes) -> tuple[Callable[[bytes], bytes], bytes]:
+    """Return a function that signs a digest, and the public key."""
 
-        return sign, keys.pubkey_from_prvkey(secret, compressed=False)
+    def sign(digest: bytes) -> bytes:
+        signature, recovery_id = recovery.sign(digest, secret, verify=False)
+        return signature + bytes([recovery_id])
 
-else:
-    from coincurve import PrivateKey
-
-    def key_pair(secret: bytes) -> tuple[Callable[[bytes], bytes], bytes]:
-        key = PrivateKey(secret)
-        return partial(key.sign_recoverable, hasher=None), key.public_key.format(False)
+    return sign, keys.pubkey_from_prvkey(secret, compressed=False)

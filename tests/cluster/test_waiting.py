@@ -90,7 +90,7 @@ def waiting(request):
 
 
 def current_task():
-    """From Python 3.14, tasks of the pure Python implementation have a registry of their own."""
+    """Tasks of the pure Python implementation have a registry of their own."""
     return asyncio.current_task() or asyncio.tasks._py_current_task()
 
 

@@ -25,7 +25,7 @@ NEEDED = {
     "docs/integrations/apscheduler.md": "apscheduler",
     "docs/integrations/celery.md": "celery",
     "docs/integrations/huey.md": "huey",
-    "docs/integrations/django.md": "django_tasks",
+    "docs/integrations/django.md": "django",
 }
 
 

@@ -80,7 +80,7 @@ def test_schedulers_share_one_job_and_fire_each_once(example, tmp_path):
 
 @pytest.mark.races("docs/integrations/django.md#cache")
 def test_the_django_cache_loses_no_increment(example, tmp_path):
-    pytest.importorskip("django_tasks")
+    pytest.importorskip("django")
     from support.django_site import set_up, using
 
     set_up()
@@ -92,7 +92,7 @@ def test_the_django_cache_loses_no_increment(example, tmp_path):
 @pytest.mark.slow
 @pytest.mark.races("examples/django_site.py")
 def test_django_workers_count_each_message_once(tmp_path):
-    pytest.importorskip("django_tasks")
+    pytest.importorskip("django")
 
     def run(*arguments):
         command = [sys.executable, ROOT / "examples" / "django_site.py", *arguments]

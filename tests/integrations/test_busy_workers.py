@@ -12,7 +12,7 @@ from support.processes.children import TESTS
 from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually
 
-for package in ("apscheduler", "celery", "django_tasks", "huey"):
+for package in ("apscheduler", "celery", "django", "huey"):
     pytest.importorskip(package)
 
 pytestmark = pytest.mark.slow
@@ -20,7 +20,7 @@ pytestmark = pytest.mark.slow
 SETTINGS = f"""
 URL = "velocity://./data?timeout={DEADLINE}"
 SECRET_KEY, USE_TZ = "test", True
-INSTALLED_APPS = ["django_tasks", "velocity.django"]
+INSTALLED_APPS = ["velocity.django"]
 TASKS = dict(default=dict(BACKEND="velocity.django.TaskBackend", OPTIONS=dict(url=URL)))
 CACHES = dict(default=dict(BACKEND="velocity.django.Cache", LOCATION=URL))
 """
@@ -43,7 +43,7 @@ def hold_gil(*_):
 DJANGO = """
 import django
 django.setup()
-from django_tasks import task
+from django.tasks import task
 @task
 def busy():
     hold_gil()

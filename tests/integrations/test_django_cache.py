@@ -9,7 +9,7 @@ from decimal import Decimal
 
 import pytest
 
-pytest.importorskip("django_tasks")
+pytest.importorskip("django")
 
 from django.core.exceptions import ImproperlyConfigured
 

@@ -10,7 +10,7 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
-pytest.importorskip("django_tasks")
+pytest.importorskip("django")
 
 from support.django_site import HOUR, set_up, settings_for, url_of, using
 
@@ -20,9 +20,9 @@ from django.core.cache import cache
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management import CommandError, call_command
 from django.test import override_settings
-from django_tasks import default_task_backend as backend
-from django_tasks import signals, task_backends
-from django_tasks.exceptions import TaskResultDoesNotExist
+from django.tasks import default_task_backend as backend
+from django.tasks import signals, task_backends
+from django.tasks.exceptions import TaskResultDoesNotExist
 
 from support.backends import BACKENDS
 from support.django_site import tasks
@@ -104,7 +104,7 @@ def test_coroutines_are_enqueued_and_run(url):
     ids=["exception", "long", "exit", "unserializable"],
 )
 def test_an_exception_fails_the_task_without_a_retry(url, task, args, kind, text, caplog):
-    caplog.set_level("CRITICAL", "django_tasks")  # xdist cannot report a log with a surrogate
+    caplog.set_level("CRITICAL", "django.tasks")  # xdist cannot report a log with a surrogate
     result = run(task, *args)
     assert (result.status, error_classes(result)) == ("FAILED", [kind])
     assert result.errors[0].traceback.endswith(text) and len(result.errors[0].traceback) < 101_000
@@ -271,7 +271,7 @@ def test_the_command_rejects_bad_input(url, arguments, message):
     aliases = {
         "default": settings_for(url)["TASKS"]["default"],
         "negative": settings_for(url, lease=-HOUR)["TASKS"]["default"],
-        "dummy": {"BACKEND": "django_tasks.backends.dummy.DummyBackend"},
+        "dummy": {"BACKEND": "django.tasks.backends.dummy.DummyBackend"},
     }
     with override_settings(TASKS=aliases), pytest.raises(CommandError, match=message):
         burst(*arguments)
@@ -313,9 +313,8 @@ def test_both_backends_work_on_a_server_and_a_cluster(name, tmp_path):
             assert len(cache.entries) == 201 and cache.get_many(["n", "k299"]) == {"k299": 299}
 
 
-@pytest.mark.parametrize("missing", ["django", "django_tasks"])
-def test_a_missing_framework_is_reported_with_the_extra(missing):
-    hidden = f"sys.modules.update(dict.fromkeys([{missing!r}, 'django.tasks']))"
+def test_a_missing_framework_is_reported_with_the_extra():
+    hidden = "sys.modules['django'] = None"
     command = [sys.executable, "-c", f"import sys; {hidden}; from velocity.django import *"]
     done = subprocess.run(command, capture_output=True, text=True, cwd=ROOT, timeout=DEADLINE)
     assert "ImportError" in done.stderr and 'pip install ".[django]"' in done.stderr

@@ -12,14 +12,14 @@ from datetime import timedelta
 
 import pytest
 
-pytest.importorskip("django_tasks")
+pytest.importorskip("django")
 
 from support.django_site import id_of, set_up, url_of, using, worker
 
 set_up()
 
 from django.utils import timezone
-from django_tasks import default_task_backend as backend
+from django.tasks import default_task_backend as backend
 
 from support.django_site import tasks
 from support.manual import ROOT

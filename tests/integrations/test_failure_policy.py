@@ -17,7 +17,7 @@ from support.waiting import DEADLINE, attempts, eventually, repeat_until
 from support.workers.site import QUEUES, Site
 from velocity.py.runtime.stop_signals import COPY_INTERVAL
 
-for package in ("apscheduler", "celery", "django_tasks", "huey"):
+for package in ("apscheduler", "celery", "django", "huey"):
     pytest.importorskip(package)
 
 pytestmark = pytest.mark.slow
@@ -214,6 +214,5 @@ def test_a_second_request_returns_the_running_task_to_the_queue(tmp_path, kind):
             with contextlib.suppress(subprocess.TimeoutExpired):
                 site.worker.wait(1.5 * COPY_INTERVAL)
         assert (site.events["gate"], site.unfinished(db)) == (0, {"ready": 1})
-        if kind != "celery":  # Celery 5.4 rejects the message, which uses an attempt
-            assert site.queue(db).claim().attempts == 1
+        assert site.queue(db).claim().attempts == 1
         assert kind != "django" or site.worker.returncode == 130

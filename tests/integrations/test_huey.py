@@ -81,12 +81,6 @@ def test_touch_sets_the_lease_and_a_late_acknowledgement_is_rejected(huey, caplo
     assert "was lost" in caplog.text
 
 
-since_3_6_3 = pytest.mark.skipif(
-    Version(version("huey")) < Version("3.6.3"), reason="this version of Huey has no task leases"
-)
-
-
-@since_3_6_3
 @pytest.mark.parametrize("kind", [VelocityHuey, Huey])
 def test_a_task_has_its_own_lease_timeout(url, kind):
     huey = kind("app", storage_class=VelocityStorage, url=url, lease=HOUR)
@@ -105,7 +99,6 @@ def dead(huey):
     return huey.dlq()
 
 
-@since_3_6_3
 def test_the_dead_letter_queue_lists_and_revives_dead_jobs(huey, dead):
     assert [task.args for task in dead] == [(0,), (1,), (2,), (3,)]
     assert (huey.dlq_count(), huey.dlq(2), len(huey.storage.dlq_items())) == (4, dead[:2], 4)
@@ -115,7 +108,6 @@ def test_the_dead_letter_queue_lists_and_revives_dead_jobs(huey, dead):
     assert (huey.dlq_count(), huey.dlq(), huey.dlq_requeue()) == (0, [], 0)
 
 
-@since_3_6_3
 def test_discarding_dead_tasks_keeps_a_revived_one(huey, dead):
     assert (huey.touch(dead[0]), huey.ack(dead[0]), huey.dlq()) == (False, True, dead[1:])
     assert (huey.dlq_requeue(dead[1]), huey.ack(dead[1])) == (1, False)
@@ -123,7 +115,6 @@ def test_discarding_dead_tasks_keeps_a_revived_one(huey, dead):
     assert (counted(huey.storage.queue), work(huey)) == ({"ready": 1}, 1)
 
 
-@since_3_6_3
 def test_a_dead_task_is_either_revived_or_discarded(huey):
     task, barrier = huey.task()(echo), threading.Barrier(2)
 
@@ -150,7 +141,6 @@ def test_flush_removes_a_task_whose_last_lease_has_ended(new_huey):
     assert counted(huey.storage.queue) == {}
 
 
-@since_3_6_3
 def test_a_dead_task_may_be_executed_or_enqueued_and_then_discarded(huey, dead):
     assert huey.execute(dead[0]) == 0
     huey.enqueue(dead[1])
@@ -374,15 +364,10 @@ def test_an_unknown_task_is_kept(new_huey, max_attempts, state):
 
 def test_a_result_that_cannot_be_pickled_is_reported(huey):
     result = huey.task(name="unpicklable")(lambda: threading.Lock())()
-    if Version(version("huey")) < Version("3.6"):
-        with pytest.raises(TypeError, match="pickle"):
-            work(huey)
-        assert counted(huey.storage.queue) == {"dead": 1}
-    else:  # Huey treats it as an exception of the task
-        work(huey)
-        with pytest.raises(TaskException, match="pickle"):
-            result()
-        assert counted(huey.storage.queue) == {}
+    work(huey)  # Huey treats it as an exception of the task
+    with pytest.raises(TaskException, match="pickle"):
+        result()
+    assert counted(huey.storage.queue) == {}
 
 
 def test_a_committed_task_is_not_retried_for_a_result_that_cannot_be_pickled(huey):
@@ -393,8 +378,7 @@ def test_a_committed_task_is_not_retried_for_a_result_that_cannot_be_pickled(hue
         return threading.Lock()
 
     commit()
-    with suppress(TypeError):  # before Huey 3.6
-        work(huey)
+    work(huey)
     assert counted(huey.storage.queue) == {}
 
 
@@ -415,14 +399,9 @@ def test_a_result_for_the_next_task_that_cannot_be_pickled_is_reported(new_huey)
     huey = new_huey(results=False)
     first = huey.task(name="unpicklable")(lambda: threading.Lock())
     huey.enqueue(first.s().then(huey.task()(echo)).error(huey.task(name="handler")(echo)))
-    if Version(version("huey")) < Version("3.6.1"):
-        with pytest.raises(TypeError, match="pickle"):
-            work(huey)
-        assert counted(huey.storage.queue) == {"dead": 1}
-    else:  # Huey treats it as an error of the task
-        work(huey)
-        assert "pickle" in str(work(huey))
-        assert counted(huey.storage.queue) == {}
+    work(huey)  # Huey treats it as an error of the task
+    assert "pickle" in str(work(huey))
+    assert counted(huey.storage.queue) == {}
 
 
 def test_several_consumers_enqueue_a_periodic_task_once(new_huey):

@@ -39,7 +39,7 @@ def test_huey(old, tmp_path):
 
 
 def test_django_cache(old, tmp_path):
-    pytest.importorskip("django_tasks")
+    pytest.importorskip("django")
     from support.django_site import set_up
     from velocity.django import Cache
 

@@ -13,7 +13,7 @@ from support.manual import ROOT
 PACKAGES = {
     "apscheduler": ["apscheduler"],
     "celery": ["celery", "kombu"],
-    "django": ["django", "django_tasks"],
+    "django": ["django"],
     "huey": ["huey"],
 }
 DEFINITION = re.compile(r"(?:def |class |\.|^ *)(_[A-Za-z]\w*)", re.MULTILINE)

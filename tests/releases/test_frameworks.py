@@ -76,7 +76,7 @@ def test_celery(archive):
     }
 
 
-@requires("django_tasks")
+@requires("django")
 @each_store("frameworks")
 def test_django(archive):
     case = archive.case("django_app")

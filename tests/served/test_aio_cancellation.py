@@ -83,7 +83,6 @@ def test_a_worker_that_only_awaits_claims_stops_with_the_job_that_it_has(opened,
     run_async(main())
 
 
-@pytest.mark.skipif(sys.version_info < (3, 11), reason="asyncio.timeout requires Python 3.11")
 def test_a_timeout_around_a_claim_does_not_revive_a_handled_cancellation(opened):
     timeouts = []
 

@@ -47,13 +47,9 @@ def in_fork(request):
     return run
 
 
-@pytest.fixture
-def waiting_threads(request):
-    """For tests that fork while other Python threads wait, and start threads in the child."""
-    if sys.version_info >= (3, 13) and request.node.callspec.params["in_fork"] == "libc":
-        pytest.skip(
-            "without its hooks, this CPython keeps pointers into the stacks of waiting threads"
-        )
+# For tests that fork while other Python threads wait, and start threads in the child. Without its
+# hooks, CPython keeps pointers into the stacks of the waiting threads.
+with_hooks = pytest.mark.parametrize("in_fork", ["os"], indirect=True)
 
 
 @pytest.fixture(params=["owner", "client"])
@@ -132,7 +128,8 @@ def test_a_fork_does_not_use_the_connections_of_its_parent(tmp_path, in_fork):
         assert users["a"]["n"] == 1 and db._backend.pool._idle == [inherited]
 
 
-def test_asyncio_handles_work_in_a_fork(directory, in_fork, waiting_threads):
+@with_hooks
+def test_asyncio_handles_work_in_a_fork(directory, in_fork):
     async def prepare():
         db = await velocity.aio.open(directory, share=True, timeout=DEADLINE)
         users = await db.create_collection("users")
@@ -150,8 +147,9 @@ def test_asyncio_handles_work_in_a_fork(directory, in_fork, waiting_threads):
         run_async(db.close())
 
 
+@with_hooks
 def test_asyncio_watch_that_waited_in_the_parent_works_in_a_fork(
-    tmp_path, in_fork, waiting_threads
+    tmp_path, in_fork
 ):
     async def prepare():
         db = await velocity.aio.connect(f"unix:{tmp_path}/data/velocity.sock")
@@ -210,7 +208,8 @@ def another_thread_in(block):
         join(thread)
 
 
-def test_fork_resets_locks_held_by_another_thread(db, in_fork, waiting_threads):
+@with_hooks
+def test_fork_resets_locks_held_by_another_thread(db, in_fork):
     users, unlocked = db["users"], db.create_collection("unlocked")
 
     def hold(stay):

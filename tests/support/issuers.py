@@ -55,7 +55,7 @@ class Issued:
         builder = x509.CertificateBuilder(
             signer.subject, self.subject, self.key.public_key(), self.serial, *map(after, valid)
         ).add_extension(x509.BasicConstraints(is_ca, None), critical=True)
-        # From Python 3.13, default contexts require the key identifiers and a CA's key usage.
+        # Default contexts require the key identifiers and a CA's key usage.
         own = x509.SubjectKeyIdentifier.from_public_key(self.key.public_key())
         issuers = x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.key.public_key())
         builder = builder.add_extension(own, critical=False).add_extension(issuers, critical=False)

@@ -38,7 +38,7 @@ def run_processes(work: Callable[[int], Any], count: int) -> list[Any]:
     with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as stack:
         processes = [context.Process(target=run, args=(number,)) for number in range(count)]
         with warnings.catch_warnings():
-            warnings.simplefilter("ignore", DeprecationWarning)  # from 3.12: fork with threads
+            warnings.simplefilter("ignore", DeprecationWarning)  # fork with threads
             for process in processes:
                 process.start()
                 stack.callback(process.kill)
@@ -137,13 +137,7 @@ class Example:
             finally:
                 sys.settrace(previous)
 
-        # In CPython 3.11.7, ast.parse raises SystemError if a garbage collection switches
-        # to another thread that parses too (gh-106905). Flask parses code for each route.
-        gc.disable()
-        try:
-            results, lines = zip(*self._run_workers(worker, WORKERS))
-        finally:
-            gc.enable()
+        results, lines = zip(*self._run_workers(worker, WORKERS))
         workers = Counter(line for each in lines for line in each)
         self._raced.update(line for line, count in workers.items() if count > 1)
         return [item for each in results for item in each]

@@ -52,9 +52,6 @@ NAMES = ["x", "y", "n", "s", "l", "o", "_id"]
 class RandomPipelines(random.Random):
     """`noise` is the share of values that have another type than their use expects."""
 
-    def __new__(cls, *args: object, **kwargs: object) -> RandomPipelines:
-        return super().__new__(cls)  # Python 3.10 rejects further arguments here
-
     def __init__(self, seed: int, noise: float, strings: list[str] = STRINGS) -> None:
         super().__init__(seed)
         self.noise, self.strings = noise, strings

@@ -100,7 +100,7 @@ class RandomQueries:
         text = self.choice(["", "^"]) + "".join(self.some(lambda: self.choice(PATTERN_PARTS), 0, 3))
         try:
             return re.compile(text, self.choice([0, 0, 0, 0, re.I, re.M, re.S, re.X]))
-        except re.error, DeprecationWarning:  # Python 3.10 only warns of a misplaced flag
+        except re.error:
             return self.pattern()
 
     def item(self):

@@ -16,10 +16,7 @@ EXPECTED = (
     r"does not support renames",
     r"requires MongoDB 8\.",
     r"its own data directory",
-    # It does not apply to this interpreter, or to the oldest version of a package.
-    r"^this version of (Huey|Polars) has no ",
-    r"requires Python 3\.",
-    r"the layout is not used",
+    # It does not apply to a free-threaded interpreter.
     r"^without its hooks, ",
     # It requires privileges, which no stage can install.
     r"^needs root,? to switch users",

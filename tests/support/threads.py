@@ -55,8 +55,7 @@ def thread_ids() -> set[int]:
 def active_functions() -> set[tuple[str, str]]:
     """Return the module and the name of each function that a thread of this process is in.
 
-    A garbage collection within `sys._current_frames` can deadlock CPython before 3.11.9, and one
-    within `f_back` lets the frame's thread run on.
+    A garbage collection within `f_back` would let the frame's thread run on.
     """
     functions, was_enabled = set(), gc.isenabled()
     gc.disable()

@@ -94,7 +94,7 @@ def test_extensions_do_not_enable_the_gil():
     """An extension that did not declare itself free-threaded would switch the GIL back on."""
     code = (
         "import importlib, pkgutil, sys\n"
-        "enabled = getattr(sys, '_is_gil_enabled', lambda: True)\n"
+        "enabled = sys._is_gil_enabled\n"
         "before = enabled()\n"
         "import velocity._core\n"
         "for module in pkgutil.iter_modules(velocity._core.__path__, 'velocity._core.'):\n"

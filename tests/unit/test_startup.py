@@ -15,7 +15,7 @@ from velocity.py.language.expressions import registry as operator_registry
 
 FIRST_USE = """
 import sys, typing, contextlib, enum, math, re, threading, weakref
-typing.ForwardRef("int")  # from Python 3.14, typing imports its own parser at the first use
+typing.ForwardRef("int")  # typing imports its own parser at the first use
 before = set(sys.modules)
 import velocity
 with velocity.open(*sys.argv[1:]) as db:

@@ -1,4 +1,4 @@
-"""Django's tests of cache backends, and django-tasks' tests of its immediate backend."""
+"""Django's tests of cache backends, and of its immediate backend for tasks."""
 
 import os
 import re
@@ -13,15 +13,14 @@ import pytest
 from support.manual import ROOT
 from support.upstream import CACHE, DOWNLOAD_TIMEOUT, source_of
 
-pytest.importorskip("django_tasks")
+pytest.importorskip("django")
 
 RUN_TIMEOUT = 900  # seconds
-REPOSITORY = "https://github.com/RealOrangeOne/django-tasks"  # its sdist has no tests
 
-CACHE_SETTINGS = """
+SETTINGS = """
 DATABASES = dict(default=dict(ENGINE="django.db.backends.sqlite3"))
 DEFAULT_AUTO_FIELD = "django.db.models.AutoField"
-INSTALLED_APPS = ["cache"]
+INSTALLED_APPS = ["cache", "tasks"]
 SECRET_KEY = "test"
 USE_TZ = False
 """
@@ -36,10 +35,10 @@ class Ours(theirs.BaseCacheTests, TestCase):
     pass
 """
 
-# django-tasks has no suite for other backends. With the worker run at once, ours acts like its own.
+# Django has no suite for other task backends. With the worker run at once, ours acts like its own.
 TASK_TESTS = """
 from django.test import override_settings
-from tests.tests import test_immediate_backend as theirs
+from tasks import test_immediate_backend as theirs
 from velocity.django import TaskBackend
 
 class AtOnce(TaskBackend):
@@ -64,32 +63,13 @@ TASK_FAILURES = {
 }
 
 
-def django_tasks_repository() -> Path:
-    tag = version("django-tasks")
-    target = CACHE / f"django-tasks-repository-{tag}"
-    if not target.exists():
-        CACHE.mkdir(parents=True, exist_ok=True)
-        with tempfile.TemporaryDirectory(dir=CACHE) as scratch:
-            clone = ["git", "clone", "-q", "--depth=1", f"--branch={tag}", REPOSITORY, "source"]
-            try:
-                subprocess.run(
-                    clone,
-                    cwd=scratch,
-                    env=os.environ | {"GIT_TERMINAL_PROMPT": "0"},
-                    check=True,
-                    timeout=DOWNLOAD_TIMEOUT,
-                )
-            except (OSError, subprocess.SubprocessError) as error:
-                pytest.skip(f"only {REPOSITORY} has these tests, and it cannot be cloned: {error}")
-            Path(scratch, "source").rename(target)
-    return target
-
-
-def run_suite(directory: Path, source: str, settings: str, path: Path):
+def run_suite(directory: Path, source: str):
     """Run `source` as the module `ours`. Return the number of passes, the failures and the log."""
     (directory / "ours.py").write_text(source.format(url=f"velocity://{directory}/data"))
+    (directory / "our_settings.py").write_text(SETTINGS)
+    path = source_of("django") / "tests"
     done = subprocess.run(
-        [sys.executable, "-m", "django", "test", f"--settings={settings}", "ours"],
+        [sys.executable, "-m", "django", "test", "--settings=our_settings", "ours"],
         cwd=directory,
         env=os.environ | {"PYTHONPATH": os.pathsep.join(map(str, [directory, path, ROOT]))},
         capture_output=True,
@@ -104,13 +84,10 @@ def run_suite(directory: Path, source: str, settings: str, path: Path):
 
 
 def test_base_cache_tests(tmp_path):
-    (tmp_path / "our_settings.py").write_text(CACHE_SETTINGS)
-    tests = source_of("django") / "tests"
-    passed, failed, log = run_suite(tmp_path, CACHE_TESTS, "our_settings", tests)
+    passed, failed, log = run_suite(tmp_path, CACHE_TESTS)
     assert not failed and passed >= 54, log
 
 
 def test_immediate_backend_tests(tmp_path):
-    repository = django_tasks_repository()
-    passed, failed, log = run_suite(tmp_path, TASK_TESTS, "tests.settings", repository)
+    passed, failed, log = run_suite(tmp_path, TASK_TESTS)
     assert failed <= set(TASK_FAILURES) and passed >= 16, log

@@ -208,7 +208,7 @@ def threads_table(results: dict[str, Scaling]) -> str:
         medians = [microseconds(statistics.median(side)) for side in (scaling.one, scaling.two)]
         rows.append([title, mode, *medians, f"{scaling.scaling():.2f}×"])
     head = ["Operation", "Storage mode", "One thread", "Two threads", "Scaling"]
-    gil = getattr(sys, "_is_gil_enabled", lambda: True)()
+    gil = sys._is_gil_enabled()
     return (
         f"**Thread scaling, wall time in µs per document** "
         f"({'with the GIL' if gil else 'free-threaded'}; 2× is linear scaling)\n\n"

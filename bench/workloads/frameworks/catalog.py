@@ -48,9 +48,9 @@ FRAMEWORKS = [
     Framework(
         "Django",
         f"{APPS}.django_app",
-        ("django", "django-tasks"),
+        ("django",),
         {VELOCITY: "-m django velocity_worker -v 0", REDIS: RQ_WORKER},
-        redis_packages=("django-tasks-rq", "rq"),
+        redis_packages=("django-tasks", "django-tasks-rq", "rq"),
     ),
     Framework("APScheduler", f"{APPS}.apscheduler_app", ("apscheduler",), {}),
     Framework("Huey", f"{APPS}.huey_app", ("huey",), {VELOCITY: HUEY_WORKER, REDIS: HUEY_WORKER}),

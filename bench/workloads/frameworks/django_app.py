@@ -1,22 +1,25 @@
-"""Django's tasks. On Redis they run in RQ, through django-tasks-rq."""
+"""Django's tasks. On Redis they run in RQ, through django-tasks-rq, which requires the backport."""
+
+from importlib import import_module
+from typing import Any
 
 import django
-import django_tasks
 
-from bench.workloads.frameworks.task import now, run
+from bench.workloads.frameworks.task import URL, now, run
 
 django.setup()
+tasks = import_module("django.tasks" if URL else "django_tasks")
 
 
-@django_tasks.task
+@tasks.task
 def task(number: int, enqueued: int) -> int:
     return run(number, enqueued)
 
 
-def enqueue(number: int) -> django_tasks.TaskResult:
+def enqueue(number: int) -> Any:
     return task.enqueue(number, now())
 
 
-def result(handle: django_tasks.TaskResult) -> int | None:
+def result(handle: Any) -> int | None:
     handle.refresh()
     return handle.return_value if handle.is_finished else None

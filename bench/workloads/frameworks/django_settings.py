@@ -4,7 +4,7 @@ from bench.workloads.frameworks.task import SOCKET, URL
 
 SECRET_KEY = "benchmark"
 if URL:
-    INSTALLED_APPS = ["django_tasks", "velocity.django"]
+    INSTALLED_APPS = ["velocity.django"]
     TASKS = {"default": {"BACKEND": "velocity.django.TaskBackend", "OPTIONS": {"url": URL}}}
 else:
     INSTALLED_APPS = ["django_tasks", "django_rq", "django_tasks_rq"]

@@ -327,8 +327,6 @@ def test_zoned_times_have_the_offset_of_their_season(db):
 
 def test_a_type_that_pyarrow_lacks_is_rejected(db):
     polars = pytest.importorskip("polars")
-    if not hasattr(polars, "Int128"):
-        pytest.skip("this version of Polars has no 128-bit integers")
     frame = polars.DataFrame({"_id": ["a"], "n": polars.Series([1], dtype=polars.Int128)})
     with pytest.raises(velocity.SchemaError):
         db.create_collection("c").put_arrow(frame)

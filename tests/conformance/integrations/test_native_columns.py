@@ -85,7 +85,7 @@ def test_values_without_a_common_type_are_never_coerced(db, values, reason):
 @native
 def test_put_arrow_reads_every_width(db):
     items = filled(db, [])
-    for make in filter(None, (getattr(pa, f"decimal{n}", None) for n in (32, 64, 128, 256))):
+    for make in pa.decimal32, pa.decimal64, pa.decimal128, pa.decimal256:
         for text, scale in ("-19.90", 2), ("1.2E+3", -2):
             column = pa.array([None, Decimal(text)], make(9, scale))[1:]
             items.put_arrow(pa.table({"_id": ["a"], "v": column}))

@@ -326,14 +326,11 @@ def test_concurrent_close_waits_for_the_first(durable):
 def test_import_in_a_subinterpreter_is_rejected():
     """The core holds objects of one interpreter. In another, regex queries would hang."""
     program = """if 1:
-        try:
-            import _interpreters as interpreters
-        except ImportError:
-            import _xxsubinterpreters as interpreters
+        from concurrent import interpreters
         inside = "try:\\n import velocity\\nexcept ImportError as error:\\n print(error, flush=True)"
-        interpreters.run_string(interpreters.create(), inside)
+        interpreters.create().exec(inside)
     """
     done = subprocess.run(
         [sys.executable, "-c", program], capture_output=True, text=True, timeout=DEADLINE
     )
-    assert "interpreter" in done.stdout, done  # newer Python versions reject the import themselves
+    assert "interpreter" in done.stdout, done

@@ -11,7 +11,6 @@ import django
 from django.conf import settings
 from django.test import override_settings
 
-import velocity.py.integrations.django
 from support.processes.children import TESTS
 from support.processes.programs import Program
 from support.waiting import DEADLINE
@@ -23,12 +22,7 @@ HOUR = 3600  # seconds: a lease that no stall can outlast
 def set_up(**more) -> None:
     """Configure Django, which is possible once in a process."""
     if not settings.configured:
-        # On Django 6, a test that imported the backend without settings got django.tasks.
-        for name in ("attempt", "backend", "command", "framework", "records"):
-            sys.modules.pop(f"velocity.py.integrations.django.{name}", None)
-            vars(velocity.py.integrations.django).pop(name, None)
-        apps = ["django_tasks", "velocity.django"]
-        settings.configure(INSTALLED_APPS=apps, LOGGING_CONFIG=None, USE_TZ=True, **more)
+        settings.configure(INSTALLED_APPS=["velocity.django"], LOGGING_CONFIG=None, USE_TZ=True, **more)
         django.setup()
 
 

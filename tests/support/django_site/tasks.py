@@ -7,7 +7,7 @@ import time
 from pathlib import Path
 
 from django.db import connection
-from django_tasks import task
+from django.tasks import task
 
 from support.waiting import DEADLINE, eventually
 from velocity.py.integrations.databases import database

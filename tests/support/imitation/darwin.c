@@ -151,7 +151,7 @@ int shutdown(int fd, int how) {
 }
 
 /* poll_nocancel: the end of the input is POLLHUP, and an entry without events is ignored.
- * macOS has only poll, but CPython calls this on Linux from 3.15. */
+ * macOS has only poll, but CPython calls this on Linux. */
 int ppoll(struct pollfd *fds, nfds_t count, const struct timespec *timeout, const sigset_t *mask) {
     struct pollfd own[count + 1];
     for (nfds_t i = 0; i < count; i++) {

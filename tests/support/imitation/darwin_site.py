@@ -25,8 +25,7 @@ def attribute_of_sys(name: str) -> str:
 del sys.platform
 sys.__getattr__ = attribute_of_sys
 fcntl.F_GETPATH, fcntl.F_FULLFSYNC = 50, 51
-if hasattr(os, "process_cpu_count"):  # on Linux, it calls sched_getaffinity
-    os.process_cpu_count = os.cpu_count
+os.process_cpu_count = os.cpu_count  # on Linux, it calls sched_getaffinity
 socket.TCP_KEEPALIVE = socket.TCP_KEEPIDLE
 for module, names in LINUX_ONLY.items():
     for name in names.split():

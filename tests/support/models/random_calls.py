@@ -179,9 +179,6 @@ class Call:
 class Draw(random.Random):
     """Arguments from small sets, so that calls often concern the same documents."""
 
-    def __new__(cls, *args: object, **kwargs: object) -> Draw:
-        return super().__new__(cls)  # Python 3.10 rejects further arguments here
-
     def __init__(self, seed: int, lacks: frozenset[str]) -> None:
         super().__init__(seed)
         self.lacks = lacks

@@ -103,7 +103,7 @@ def run_in_fork(call: Callable[[], object], fork: Callable[[], int] = os.fork) -
     """Run `call` in a fork. Return the name of the exception that it raised, or ''."""
     reader, writer = os.pipe()
     with warnings.catch_warnings():
-        warnings.simplefilter("ignore", DeprecationWarning)  # from 3.12: fork with threads
+        warnings.simplefilter("ignore", DeprecationWarning)  # fork with threads
         pid = fork()
     if pid == 0:
         try:

@@ -66,7 +66,6 @@ def each_store(*kinds: str, since: str = RELEASES[0]) -> pytest.MarkDecorator:
 
 def unpack(store: str, directory: Path) -> Archive:
     with tarfile.open(STORES / f"{store}.tar.xz") as file:
-        file.extraction_filter = getattr(tarfile, "data_filter", None)  # since Python 3.10.12
         file.extractall(directory)
     manifest = json.loads((directory / "manifest.json").read_bytes())
     return Archive(directory / "data", manifest)

@@ -3,13 +3,13 @@
 import django
 from django.conf import settings
 from django.core.management import execute_from_command_line
-from django_tasks import task
+from django.tasks import task
 
 from support.workers.tasks import LEASE, URL, main, perform
 
 OPTIONS = {"url": URL, "lease": LEASE}
 settings.configure(
-    INSTALLED_APPS=["django_tasks", "velocity.django"],
+    INSTALLED_APPS=["velocity.django"],
     TASKS={"default": {"BACKEND": "velocity.django.TaskBackend", "OPTIONS": OPTIONS}},
 )
 django.setup()

@@ -260,7 +260,6 @@ def test_a_cancelled_claim_without_a_match_raises_the_cancellation(run):
     run(test)
 
 
-@pytest.mark.skipif(not hasattr(asyncio, "timeout"), reason="requires Python 3.11")
 def test_a_timeout_that_a_claim_outlasts_cancels_nothing_later(run):
     async def test(db, jobs):
         async def expire(limit):

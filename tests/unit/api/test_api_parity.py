@@ -82,7 +82,7 @@ def test_typed_transaction_has_each_document_method():
 
 
 def test_help_shows_the_generated_methods():
-    # From 3.13 on long signatures are broken over lines, and from 3.14 on types are not quoted.
+    # Long signatures are broken over lines.
     text = re.sub(r"[\s|']", "", pydoc.render_doc(VelocityDB, renderer=pydoc.plaintext))
     assert "get(self,collection,id:str,default:Any=None,*,consistency:Level=None)" in text
     assert "compare_and_swap(self,collection" in text

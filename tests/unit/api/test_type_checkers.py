@@ -8,8 +8,7 @@ from support.type_checkers import CHECKERS, type_check
 
 PROGRAM = """
 from dataclasses import dataclass
-from typing import Any, Optional, TypedDict
-from typing_extensions import assert_type
+from typing import Any, Optional, TypedDict, assert_type
 
 import velocity
 import velocity.aio
@@ -142,7 +141,6 @@ WRONG = {
 @pytest.mark.slow
 @pytest.mark.parametrize("checker", CHECKERS)
 def test_typed_handles(checker, tmp_path):
-    pytest.importorskip("typing_extensions")
     done = type_check(checker, PROGRAM, tmp_path)
     assert done.returncode == 0, done.stdout
     done = type_check(checker, PROGRAM + "\n".join(WRONG) + "\n", tmp_path)

@@ -7,9 +7,6 @@ import pytest
 from velocity._core import codec
 
 
-@pytest.mark.skipif(
-    sys.version_info < (3, 11) or sys.version_info >= (3, 16), reason="the layout is not used"
-)
 def test_dict_layout_holds_on_supported_versions():
     assert codec.dict_layout_holds()
 

@@ -8,11 +8,7 @@ import pytest
 
 from velocity._core.codec import Codec
 
-SHAPES_EXPECTED = (
-    sys.implementation.name == "cpython"
-    and sys.version_info < (3, 16)
-    and not sysconfig.get_config_var("Py_GIL_DISABLED")
-)
+SHAPES_EXPECTED = not sysconfig.get_config_var("Py_GIL_DISABLED")
 
 
 @pytest.fixture

@@ -246,7 +246,7 @@ void buffers_trim(void);
  * bytes, of which the first `used` must be kept. `count` may be 0. Returns NULL only if out of
  * memory, and then leaves the array intact. If the container has no memory for the two copies that
  * realloc may hold, the array is moved piece by piece. */
-VEL_NODISCARD void *array_realloc(void *array, size_t used, size_t count, size_t size);
+[[nodiscard]] void *array_realloc(void *array, size_t used, size_t count, size_t size);
 /* array_realloc of the lvalue `array`. VEL_OK, or VEL_E_NOMEM with nothing changed. */
 #define array_resize(array, used, count) __extension__ ({                                          \
         void *resized_ = array_realloc((array), (used), (count), sizeof *(array));                 \

@@ -187,8 +187,8 @@ static vel_status write_container(const column *c, const struct ArrowArray *a, i
 
 static vel_status write_time(const column *c, int64_t value, uint8_t **p, vel_error *error) {
     int64_t us = value / c->per_us - (value % c->per_us < 0);
-    if (ckd_mul(&us, us, c->us_per) ||
-        ckd_sub(&us, us, c->east_us) || !time_valid(us, c->east_us))
+    if (ckd_mul(&us, us, c->us_per) || ckd_sub(&us, us, c->east_us) ||
+        !time_valid(us, c->east_us))
         return reject(error, c, "datetimes must be in the years 1 to 9999");
     *(*p)++ = c->zoneless ? TAG_NAIVE_TIME : c->east_us ? TAG_TIME_TZ : TAG_TIME;
     store_i64(*p, us);

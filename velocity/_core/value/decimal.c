@@ -226,8 +226,7 @@ bool long_decimal_divide(long_decimal a, vel_decimal b, vel_decimal *out) {
 bool decimal_multiply(vel_decimal a, vel_decimal b, vel_decimal *out) {
     if (decimal_is_wide(b)) return !decimal_is_wide(a) && decimal_multiply(b, a, out);
     out->exponent = a.exponent += b.exponent;
-    if (!ckd_mul(&out->coefficient, a.coefficient, b.coefficient) &&
-        decimal_valid(*out))
+    if (!ckd_mul(&out->coefficient, a.coefficient, b.coefficient) && decimal_valid(*out))
         return true;
     long_decimal product = long_decimal_of(a);
     multiply_coefficient(&product, (int64_t)b.coefficient);

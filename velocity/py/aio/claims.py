@@ -59,7 +59,7 @@ async def uninterrupted_claim[T](
     """
     await asyncio.sleep(0)  # raises the cancellation that the previous claim has postponed
     task: Any = asyncio.current_task()
-    earlier = task.cancelling() if sys.version_info >= (3, 11) else 0
+    earlier = task.cancelling()
     running, cancellation = await _run_to_end(claim, stop)
     if cancellation is not None:
         if running.cancelled():
@@ -72,8 +72,6 @@ async def uninterrupted_claim[T](
 
 def _cancel_again(task: Any, earlier: int, message: tuple[Any, ...]) -> None:
     """`earlier` is the number of the task's cancellation requests that precede the claim."""
-    if sys.version_info >= (3, 11):
-        if task.done() or task.cancelling() <= earlier:  # a timeout has withdrawn its request
-            return
+    if not task.done() and task.cancelling() > earlier:  # or a timeout has withdrawn its request
         task.uncancel()
-    task.cancel(*message)
+        task.cancel(*message)

@@ -16,7 +16,7 @@ from velocity.py.api.backend import Backend
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import METHODS, Call, Method, Target, intercepted
 from velocity.py.api.writes.attempts import Attempts
-from velocity.py.runtime.deferred import import_module
+from importlib import import_module
 from velocity.py.runtime.extras import missing_extra
 from velocity.py.runtime.threads import native_lock
 

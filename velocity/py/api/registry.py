@@ -6,7 +6,7 @@ No other module of `api` names a higher layer.
 
 from typing import Any
 
-from velocity.py.runtime.deferred import import_module
+from importlib import import_module
 
 # Backends
 EMBEDDED_BACKEND = "velocity.py.embedded.backend:EmbeddedBackend"

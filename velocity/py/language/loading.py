@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping
 from typing import Any, Protocol
 
-from velocity.py.runtime.deferred import import_module
+from importlib import import_module
 
 
 class Registered(Protocol):

@@ -2,18 +2,8 @@
 
 from __future__ import annotations
 
-import sys
-from types import ModuleType
+from importlib import import_module
 from typing import Any
-
-
-def import_module(name: str) -> ModuleType:
-    """Like `importlib.import_module`, but safe to repeat in a signal handler.
-
-    On Python 3.10 that function takes a lock that is not reentrant, even for a loaded module.
-    """
-    __import__(name)
-    return sys.modules[name]
 
 
 class Deferred:

@@ -6,10 +6,10 @@ from collections.abc import Callable, Iterator
 from dataclasses import MISSING
 from datetime import datetime
 from functools import cached_property, lru_cache, partial
-from typing import Any, NamedTuple, get_args, get_origin
+from typing import Union, Any, NamedTuple, get_args, get_origin
 
 from velocity.py.schema.model_fields import declared_fields, hints_of, is_qualified, is_typed_dict
-from velocity.py.schema.models import UNIONS, Reader, value_reader
+from velocity.py.schema.models import Reader, value_reader
 from velocity.py.schema.places import Place
 from velocity.py.schema.stored import NON_NATIVE, codec_of, is_pydantic
 from velocity.py.values.equality import copied, values_equal
@@ -38,7 +38,7 @@ class FieldRule:
     def __init__(
         self, hint: Any, read: Reader | None, default: Any, is_plain: bool, library: str | None
     ) -> None:
-        options = get_args(hint) if get_origin(hint) in UNIONS else (hint,)
+        options = get_args(hint) if get_origin(hint) is Union else (hint,)
         others = [each for each in options if each is not types.NoneType]
         self.is_union = len(others) != 1
         hint = Any if self.is_union else others[0]

@@ -17,7 +17,6 @@ from velocity.py.schema.text_types import TEXT_TYPES, written
 
 _SETTINGS = ("indexed", "unique", "fulltext", "required", "type")
 _QUALIFIERS = ("Final", "NotRequired", "ReadOnly", "Required")
-_UNIONS = (Union, getattr(types, "UnionType", Union))
 _FACTORIES: tuple[Any, ...] = (list, dict, tuple, set, str, bytes, int, float, bool)
 # Order matters: a bool is an int, and a str is a Sequence.
 _TYPES: tuple[tuple[Any, FieldType], ...] = (
@@ -194,7 +193,7 @@ def _type_of(name: str, hint: Any, native_types: bool) -> tuple[FieldType, bool]
     """Return the field type for a type hint, and whether the hint allows None."""
     if is_qualified(hint):
         return _type_of(name, get_args(hint)[0], native_types)
-    if get_origin(hint) in _UNIONS:
+    if get_origin(hint) is Union:
         kinds = [
             _type_of(name, part, native_types)[0]
             for part in get_args(hint)

@@ -17,7 +17,6 @@ from velocity.py.schema.text_types import TEXT_TYPES, written
 
 Reader = Callable[[Any], Any]
 
-UNIONS = (Union, getattr(types, "UnionType", Union))
 _LISTS: dict[Any, Any] = {
     **{kind: kind for kind in (list, tuple, set, frozenset)},
     collections.abc.Sequence: list,
@@ -46,7 +45,9 @@ def reader_of[T](model: type[T]) -> Callable[[Mapping[str, Any]], T]:
             f"{model!r:.80}"
         )
     if all(map(_is_plain_struct, readers.known)):
-        return WithArgument(_struct_converter(), model)  # five times as fast
+        import msgspec
+
+        return WithArgument(msgspec.convert, model)  # five times as fast
     return reader
 
 
@@ -61,19 +62,6 @@ def _is_plain_struct(model: Any) -> bool:
     if config is None or config.array_like or config.tag is not None:
         return False
     return bool(model.__struct_encode_fields__ == model.__struct_fields__)
-
-
-def _struct_converter() -> Callable[..., Any]:
-    """Return msgspec.convert, in a form that raises ValueError also with msgspec 0.19."""
-    import msgspec
-
-    def convert(value: Any, model: Any, from_attributes: bool = False) -> Any:
-        try:
-            return msgspec.convert(value, model, from_attributes=from_attributes)
-        except msgspec.ValidationError as error:
-            raise ValueError(str(error)) from None
-
-    return msgspec.convert if ValueError in msgspec.ValidationError.__mro__ else convert
 
 
 def _is_positional(model: Any) -> bool:
@@ -97,7 +85,7 @@ class _Readers:
         origin, inner = get_origin(hint), get_args(hint)
         if is_qualified(hint):
             return self.of(inner[0])
-        if origin in UNIONS:
+        if origin is Union:
             readers = [self.of(part) for part in inner if part is not type(None)]
             return _union(readers, type(None) in inner)
         if origin is Literal:
@@ -194,7 +182,7 @@ class _Readers:
 
         msgspec.msgpack.Decoder(model)  # raises TypeError for unsupported types
         readers: dict[str, Reader] = {}
-        declared, convert = Fields(readers, types.SimpleNamespace), _struct_converter()
+        declared, convert = Fields(readers, types.SimpleNamespace), msgspec.convert
         fields, config = msgspec.structs.fields(model), model.__struct_config__
         names = {each.encode_name: each.name for each in fields}
         renamed = {each.name: each.name for each in fields if each.name not in names}

@@ -11,11 +11,11 @@ from decimal import Decimal
 from fractions import Fraction
 from functools import cached_property, lru_cache, partial
 from ipaddress import IPv4Address
-from typing import Any, cast, get_args, get_origin
+from typing import Union, Any, cast, get_args, get_origin
 
 from velocity.py.schema.durations import duration_of
 from velocity.py.schema.model_fields import hints_of, is_qualified, is_typed_dict, unconstrained
-from velocity.py.schema.models import UNIONS, value_reader
+from velocity.py.schema.models import value_reader
 from velocity.py.schema.stored import (
     PRIMITIVES,
     Form,
@@ -498,7 +498,7 @@ def _alternatives(hint: Any) -> Iterator[Any]:
         yield from _alternatives(hint.__value__)
     elif is_qualified(hint):
         yield from _alternatives(get_args(hint)[0])
-    elif origin in UNIONS:
+    elif origin is Union:
         for each in get_args(hint):
             yield from _alternatives(each)
     elif hint is not types.NoneType:

@@ -9,16 +9,10 @@ from typing import Any
 from uuid import UUID
 
 
-def _time_of(text: str) -> time:
-    """Parse a time. Python 3.10 accepts only three or six fractional digits, and no Z."""
-    text = re.sub(r"(?<=\.)[0-9]+", lambda digits: digits[0][:6].ljust(6, "0"), text)
-    return time.fromisoformat(text[:-1] + "+00:00" if text.endswith("Z") else text)
-
-
 # Types that are stored as strings, with their parsers.
 TEXT_TYPES: dict[Any, Callable[[str], Any]] = {
     date: date.fromisoformat,
-    time: _time_of,
+    time: time.fromisoformat,
     UUID: UUID,
     Decimal: Decimal,
 }

@@ -21,7 +21,7 @@ def set_up(url: str) -> None:
     settings.configure(
         USE_TZ=True,
         TIME_ZONE="UTC",
-        INSTALLED_APPS=["django_tasks", "velocity.django"],
+        INSTALLED_APPS=["velocity.django"],
         TASKS={
             "default": {
                 "BACKEND": "velocity.django.TaskBackend",
@@ -39,7 +39,7 @@ def set_up(url: str) -> None:
         },
     )
     django.setup()
-    from django_tasks import task
+    from django.tasks import task
 
     divide = task(divide)
 

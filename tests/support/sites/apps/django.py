@@ -7,14 +7,14 @@ from django.conf import settings
 from django.core.cache import cache
 from django.core.management import execute_from_command_line
 from django.utils import timezone
-from django_tasks import task
+from django.tasks import task
 
 from support.sites.apps import KEEP, LEASE, URL, perform, serving
 
 if not settings.configured:  # a worker imports this module again, for its task
     options = {"url": URL, "lease": LEASE, "keep": KEEP}
     settings.configure(
-        INSTALLED_APPS=["django_tasks", "velocity.django"],
+        INSTALLED_APPS=["velocity.django"],
         TASKS={"default": {"BACKEND": "velocity.django.TaskBackend", "OPTIONS": options}},
         CACHES={"default": {"BACKEND": "velocity.django.Cache", "LOCATION": URL}},
     )

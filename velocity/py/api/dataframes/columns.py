@@ -24,7 +24,7 @@ from velocity.py.api.dataframes.shapes import EXACT_MAX
 from velocity.py.api.registry import CONVERTED_STREAM, EMPTY_DEFINITION, UNIQUE_NAMES, load
 from velocity.py.language.expressions.time_zones import DEFAULT_ZONE, offset_of
 from velocity.py.language.id_field import ID
-from velocity.py.runtime.deferred import import_module
+from importlib import import_module
 from velocity.py.runtime.extras import missing_extra
 from velocity.py.values.ids import new_id
 
@@ -116,7 +116,7 @@ def put_arrow(
     if stream is None:
         raise SchemaError(
             f"data must support the Arrow stream interface, got {type(data).__name__}. Pass a "
-            "pyarrow.Table, or a DataFrame of pandas 2.2 or later"
+            "pyarrow.Table, or a DataFrame"
         )
     ids = new_id if auto_id else id_field
     zone = fixed_zone(timezone)

@@ -99,8 +99,7 @@ class Identity:
                 return self._class_of(value), self._describe(wrapped, depth)
             if isinstance(kind.__call__, WrapperDescriptorType):  # compiled, like an itemgetter
                 return self._describe_content(value)
-        # None has a hash method of its own only since Python 3.12.
-        is_immutable = value is None or kind.__hash__ not in (None, object.__hash__)
+        is_immutable = kind.__hash__ not in (None, object.__hash__)
         if is_immutable:
             return self._describe_content(value)
         content = _first_content(_Reference(value)) if _is_container(kind) else None

@@ -64,8 +64,7 @@ def worker_task() -> Any:
 def is_acknowledged_after(task: Any, state: str) -> bool:
     """Return whether a worker acknowledges a task with `acks_late` that has ended in this state."""
     if state == states.FAILURE:
-        setting = getattr(task, "acks_on_failure", None)  # newer than Celery 5.4
-        return bool(task.acks_on_failure_or_timeout if setting is None else setting)
+        return bool(task.acks_on_failure)
     return bool(state != states.REJECTED)
 
 

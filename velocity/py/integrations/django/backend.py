@@ -9,7 +9,8 @@ from velocity.py.api.queue.outages import with_resends
 from velocity.py.integrations.databases import database
 from velocity.py.integrations.django import records
 from velocity.py.integrations.django.attempt import Attempt, new_worker_id
-from velocity.py.integrations.django.framework import BaseTaskBackend, exceptions, signals
+from django.tasks import exceptions, signals
+from django.tasks.backends.base import BaseTaskBackend
 from velocity.py.integrations.django.storage import check_options, checked_url
 
 DEFAULTS = {"url": None, "collection": None, "lease": 30, "max_attempts": 5, "keep": 86_400}

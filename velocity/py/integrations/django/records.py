@@ -14,7 +14,9 @@ from django.conf import settings
 from django.utils.module_loading import import_string
 
 import velocity
-from velocity.py.integrations.django.framework import base, normalize_json, set_outcome
+from django.tasks import base
+from django.utils.json import normalize_json
+from velocity.py.integrations.django.framework import set_outcome
 
 Record = dict[str, Any]
 

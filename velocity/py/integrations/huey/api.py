@@ -105,7 +105,7 @@ class VelocityHuey(framework.HookedHuey):
         return super().read_schedule(timestamp)
 
     def enqueue_scheduled(self, timestamp: datetime | None = None) -> Any:
-        """Enqueue and return the tasks that are due at `timestamp` (Huey 3.6.1 or newer).
+        """Enqueue and return the tasks that are due at `timestamp`.
 
         Without one, as the consumer calls it, there are none. Huey's own version removes the tasks
         before it enqueues them, so a crash in between would lose them.
@@ -152,7 +152,7 @@ class VelocityHuey(framework.HookedHuey):
             return None
         try:
             task = self.deserialize_task(message_of(job))
-            if framework.HAS_TASK_LEASES and task.lease_timeout:
+            if task.lease_timeout:
                 job.extend(task.lease_timeout)
         except Exception as error:  # a consumer with other code may be able to load it
             job.retry(self.storage.lease, error)

@@ -10,8 +10,6 @@ from huey.storage import BaseStorage
 
 from velocity.py.runtime.stop_signals import StopRequests
 
-HAS_TASK_LEASES = hasattr(BaseStorage, "task_leases")  # from Huey 3.6.3
-
 
 class Consumer(consumer.Consumer):  # type: ignore[misc]
     """A consumer for which a forwarded copy of the graceful signal is not a second request."""

@@ -217,14 +217,13 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
 
         self._commit(write, job)
 
-    def reserve(self) -> tuple[Any, ...]:
+    def reserve(self) -> tuple[bytes | None, velocity.Job | None, None]:
         """Wait for a task, and return it with its job, whose lease renews itself.
 
-        From Huey 3.6.3, a third item of None leaves the task's retries as they are.
+        The third item, None, leaves the task's retries as they are.
         """
         job = self.queue.claim(TASKS, wait=self.read_timeout)
-        reserved = (None, None) if job is None else (job.body, job)
-        return (*reserved, None) if HAS_TASK_LEASES else reserved
+        return None if job is None else job.body, job, None
 
     def ack(self, receipt: Receipt) -> bool:
         """Remove a reserved or dead task. Return False if its receipt is no longer valid."""
@@ -243,7 +242,7 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
 
     def dequeue(self) -> bytes | None:
         """Wait for a task, and remove it at once."""
-        data, job, *_ = self.reserve()
+        data, job, _ = self.reserve()
         return data if job is not None and job.done() else None
 
     def queue_size(self) -> int:

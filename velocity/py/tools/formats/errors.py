@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from velocity._core.suggestions import did_you_mean
-from velocity.py.runtime.deferred import import_module
+from importlib import import_module
 from velocity.py.runtime.extras import missing_extra
 
 

@@ -4,11 +4,10 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import MISSING
 from types import NoneType
-from typing import Any, Literal, NamedTuple, TypeVar, get_args, get_origin
+from typing import Union, Any, Literal, NamedTuple, TypeVar, get_args, get_origin
 
 from velocity._core.errors import SchemaError
 from velocity.py.schema.model_fields import declared_fields, is_qualified
-from velocity.py.schema.models import UNIONS
 from velocity.py.schema.places import Place
 
 
@@ -77,6 +76,6 @@ def _accepts_none(hint: Any) -> bool:
         return _accepts_none(hint.__value__)
     if is_qualified(hint):
         return _accepts_none(get_args(hint)[0])
-    if get_origin(hint) in (*UNIONS, Literal):
+    if get_origin(hint) in (Union, Literal):
         return any(map(_accepts_none, get_args(hint)))
     return isinstance(hint, TypeVar) or any(hint is each for each in (None, NoneType, Any, object))

@@ -11,8 +11,7 @@ from velocity.py.tools.cli.common.options import add_command
 from velocity.py.tools.cli.serving.options import add_server_options
 from velocity.py.tools.formats.errors import InputError
 
-_SECP256K1 = "btclib_secp256k1" if sys.version_info >= (3, 14) else "coincurve"
-PACKAGES = (_SECP256K1, "httptools", "msgspec", "uvloop", "websockets")  # of the extra
+PACKAGES = ("btclib_secp256k1", "httptools", "msgspec", "uvloop", "websockets")  # of the extra
 
 
 def add_action(actions: Any) -> None:
