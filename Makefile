@@ -61,9 +61,10 @@ $(VENV)/.gcovr $(VENV)/.redis $(VENV)/.uv $(VENV)/.ziglang: $(VENV)/.%: $(VENV)/
 	@$(call quietly,$(PIP_INSTALL) $*)
 	@touch $@
 
-# The databases that `make bench` compares with. Unavailable ones are skipped.
+# The databases that `make bench` compares with.
 $(VENV)/.peers: $(VENV)/.dev
-	PIP_CONSTRAINT=$(PINS) $(PY) -m bench.peers.install
+	@$(call quietly,$(INSTALL) ".[peers]")
+	@tools/install-peers.sh
 	@touch $@
 
 $(VENV)/.docs: $(VENV)/.base

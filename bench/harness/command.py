@@ -9,8 +9,6 @@ from contextlib import contextmanager
 from importlib.machinery import ModuleSpec
 from pathlib import Path
 
-from velocity._core import engine
-
 ROOT = Path(__file__).parents[2]  # the repository
 
 Progress = Callable[[str], None]
@@ -22,6 +20,8 @@ def progress(line: str) -> None:
 
 def require_release_build() -> None:
     """Exit unless the core has the flags of the published wheels."""
+    from velocity._core import engine
+
     if engine.BUILD != "release":
         sys.exit(
             f"benchmarks require a release build, got a {engine.BUILD} build. "

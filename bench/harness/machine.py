@@ -7,11 +7,9 @@ import shutil
 import subprocess
 import sysconfig
 import time
-from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 
-import velocity
-from velocity._core import engine
+from bench.harness.interpreters import version_of
 
 
 def _first(path: str, prefix: str) -> str:
@@ -62,13 +60,7 @@ def python() -> str:
 
 def package_versions(*packages: str) -> list[str]:
     """Return the name and version of each Python package."""
-    found = []
-    for package in packages:
-        try:
-            found.append(f"{package} {version(package)}")
-        except PackageNotFoundError:
-            found.append(f"{package} not installed")
-    return found
+    return [f"{package} {version_of(package) or 'not installed'}" for package in packages]
 
 
 def program_version(program: str) -> str:
@@ -82,6 +74,9 @@ def program_version(program: str) -> str:
 
 def description(directory: Path) -> str:
     """Return a Markdown list of two lines: the hardware and the software."""
+    import velocity
+    from velocity._core import engine
+
     kernel = platform.release().partition("-")[0]
     return (
         f"- Hardware: {processor()}, {os.cpu_count()} CPUs, {memory_gib()} GiB of memory.\n"

@@ -15,6 +15,8 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
 
+from bench.harness.interpreters import python_for
+from bench.peers.registry import package_of
 from bench.harness.command import ROOT, progress, temporary_directory
 from bench.harness.costs import Comparison, Costs, peak_disk_bytes, write_back
 from bench.peers.datasets import Dataset
@@ -38,7 +40,7 @@ class Process:
         self.variant, self.directory = variant, directory
         arguments = variant, str(directory), json.dumps(asdict(dataset))
         self._process = subprocess.Popen(
-            [sys.executable, "-m", "bench.peers.worker", *arguments],
+            [python_for(package_of(variant)), "-m", "bench.peers.worker", *arguments],
             cwd=ROOT,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,

@@ -3,8 +3,6 @@
 from itertools import islice
 from pathlib import Path
 
-import plyvel
-
 from bench.harness.data import Fields
 from bench.harness.packing import pack, unpack
 from bench.peers.interface import CACHE_MB, PackedPeer, Variant
@@ -16,6 +14,8 @@ WRITE_BUFFER = 64 << 20
 
 class LevelDb(PackedPeer):
     def __init__(self, directory: Path, sync: bool) -> None:
+        import plyvel
+
         self.database = plyvel.DB(
             str(directory),
             create_if_missing=True,

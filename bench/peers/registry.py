@@ -5,10 +5,11 @@ from argparse import ArgumentParser
 from collections.abc import Container
 from importlib import import_module
 
+from bench.harness.interpreters import version_of
 from bench.harness.machine import package_versions, program_version
 from bench.peers.interface import DURABILITY, Variant
 
-# The module of each store. A store is skipped if its module cannot be imported.
+# The module of each store. A store is skipped if its package or program is missing.
 STORES = {
     "VelocityDB": "velocitydb",
     "dict": "dicts",
@@ -30,10 +31,13 @@ PACKAGES = {
 
 
 def find_variants() -> tuple[list[Variant], dict[str, str]]:
-    """Return the available variants, and the import error of each unavailable store."""
+    """Return the available variants, and the reason for each unavailable store."""
     variants: list[Variant] = []
     unavailable: dict[str, str] = {}
     for store, module in STORES.items():
+        if store in PACKAGES and not version_of(PACKAGES[store]):
+            unavailable[store] = f"{PACKAGES[store]} is not installed"
+            continue
         try:
             variants += import_module(f"bench.peers.{module}").VARIANTS
         except ImportError as error:
@@ -48,6 +52,11 @@ def key_of(variant: Variant) -> str:
 
 _VARIANTS, UNAVAILABLE = find_variants()
 VARIANTS: dict[str, Variant] = {key_of(variant): variant for variant in _VARIANTS}
+
+
+def package_of(key: str) -> str | None:
+    """Return the package of a variant, which determines the interpreter that runs it."""
+    return PACKAGES.get(VARIANTS[key].name)
 
 
 def add_stores(parser: ArgumentParser) -> None:

@@ -1,37 +1,29 @@
 """RocksDB through rocksdict: msgpack bytes by id, in raw mode."""
 
 from collections.abc import Callable
+from contextlib import closing
 from itertools import islice
 from pathlib import Path
 
-from rocksdict import (
-    DBCompressionType,
-    Options,
-    Rdict,
-    WriteBatch,
-    WriteOptions,
-)
-
-from bench.harness.data import Fields
+from bench.harness.data import Fields, document_id, pairs
+from bench.harness.sizes import disk_bytes
 from bench.harness.packing import pack, unpack
 from bench.peers.interface import CACHE_MB, PackedPeer, Tuning, Variant
 
 
 class RocksDb(PackedPeer):
     def __init__(self, directory: Path, log: bool, sync: bool, cache_mb: int = CACHE_MB) -> None:
-        self.database = Rdict(str(directory), self._options(cache_mb))
+        from rocksdict import DBCompressionType, Options, Rdict, WriteBatch, WriteOptions
+
+        options = Options(raw_mode=True)
+        options.optimize_for_point_lookup(cache_mb)  # block cache, Bloom filters, hash index
+        options.set_compression_type(DBCompressionType.none())
+        self.database = Rdict(str(directory), options)
         write_options = WriteOptions()
         write_options.disable_wal = not log
         write_options.sync = sync
         self.database.set_write_options(write_options)
-        self.find, self.set = self.database.get, self.database.put
-
-    @staticmethod
-    def _options(cache_mb: int) -> Options:
-        options = Options(raw_mode=True)
-        options.optimize_for_point_lookup(cache_mb)  # block cache, Bloom filters, hash index
-        options.set_compression_type(DBCompressionType.none())
-        return options
+        self.find, self.set, self.new_batch = self.database.get, self.database.put, WriteBatch
 
     def get(self, id: str) -> Fields | None:
         packed = self.find(id.encode())
@@ -41,7 +33,7 @@ class RocksDb(PackedPeer):
         self.set(id.encode(), pack(fields))
 
     def put_batch(self, pairs: list[tuple[str, Fields]]) -> None:
-        batch = WriteBatch(raw_mode=True)
+        batch = self.new_batch(raw_mode=True)
         for id, fields in pairs:
             batch[id.encode()] = pack(fields)
         self.database.write(batch)
@@ -58,6 +50,20 @@ class RocksDb(PackedPeer):
 
     def close(self) -> None:
         self.database.close()
+
+
+def compacted_size(folder: Path, count: int) -> int:
+    """Load documents with compression, and return the bytes on disk after a compaction."""
+    from rocksdict import DBCompressionType, Options, Rdict
+
+    options = Options(raw_mode=True)
+    options.set_compression_type(DBCompressionType.lz4())
+    with closing(Rdict(str(folder), options)) as db:
+        for id, fields in pairs(range(count)):
+            db.put(id.encode(), pack(fields))
+        db.flush()
+        db.compact_range(None, None)
+    return disk_bytes(folder)
 
 
 def _opener(log: bool, sync: bool) -> Callable[[Path], RocksDb]:

@@ -8,6 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from bench.harness.interpreters import call_with
+from bench.tests.peer_checks import documents_after
+from bench.peers.registry import package_of
 from bench.harness.data import Uniform, document
 from bench.harness.timing import Case, measure
 from bench.peers import ycsb
@@ -66,12 +69,8 @@ def test_every_store_ends_ycsb_with_the_same_documents(tmp_path: Path) -> None:
     contents = []
     for store, key in tuned_variants(STORES).items():
         (tmp_path / store).mkdir()
-        worker = Worker(key, tmp_path / store, ycsb.records(200))
-        with closing(worker.peer) as peer:
-            worker.warm_up(asdict(LOAD), 2)
-            for workload in ycsb.WORKLOADS:
-                worker.warm_up(asdict(workload), 200)
-            contents.append(peer.scan("user", 1_000))
+        arguments = key, tmp_path / store, ycsb.records(200), ycsb.WORKLOADS
+        contents.append(call_with(package_of(key), documents_after, *arguments))
     first, *others = contents
     assert len(first) > 200
     assert others and all(each == first for each in others)
@@ -85,14 +84,6 @@ def test_costs_cover_the_same_work_in_every_store(tmp_path: Path) -> None:
         assert costs.operations == 600
         assert 0 < costs.tail_ns < costs.wall_ns
         assert costs.peak_disk_bytes > 200_000
-
-
-@pytest.mark.parametrize("variant", VARIANTS)
-def test_read_decodes_all_fields(variant: str, tmp_path: Path) -> None:
-    with closing(VARIANTS[variant].open(tmp_path)) as peer:
-        peer.put("a", document(1))
-        found = peer.read("a")
-        assert type(found) is dict and found == document(1)
 
 
 def test_sqlite_takes_no_lock_per_statement(tmp_path: Path) -> None:

@@ -4,8 +4,8 @@
 
 VelocityDB is limited by `max_memory`. The others hold as many entries as it does on average when
 full. diskcache can limit only its file size, so it has no hit ratios. After a miss, the document
-is put. Latency is the CPU time of the calling thread, in interleaved blocks. Each timed put adds a
-new key to a full cache. Only diskcache and VelocityDB copy their values.
+is put. Latency is the CPU time of the calling thread, in a new process for each round. Each
+timed put adds a new key to a full cache. Only diskcache and VelocityDB copy their values.
 """
 
 import argparse
@@ -14,12 +14,16 @@ import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack
 from dataclasses import dataclass
+from functools import partial
 from importlib.util import find_spec
 from itertools import count, islice
 from statistics import fmean, median
 from typing import Any, NamedTuple
 
 import velocity
+from bench.harness.interpreters import call_with, version_of
+from bench.workloads.cache import trial
+from bench.workloads.cache.trial import Capacity, Library, velocity_cache
 from bench.harness.command import require_release_build
 from bench.harness.data import Access, Zipf, document, document_id, pairs
 from bench.harness.rounds import Rounds
@@ -30,12 +34,12 @@ from velocity.py.config.values import size_of
 
 PEERS = ("cachetools", "cachebox", "theine", "diskcache")
 MEMORY, DOCUMENTS, ACCESSES = "1MB", 30_000, 150_000
-CALLS_PER_SAMPLE = 200  # calls between two reads of the clock
-
-
-class Cache(NamedTuple):
-    get: Callable[[str], Any]
-    put: Callable[[str, Any], Any]
+LIBRARIES = [
+    Library(None),
+    *(Library(package, policy) for package in ("cachetools", "cachebox") for policy in ("LRUCache", "LFUCache")),
+    Library("theine"),
+    Library("diskcache"),
+]
 
 
 @dataclass
@@ -47,58 +51,7 @@ class Results:
     times: dict[str, tuple[float, ...]]  # ns of get and put, by cache
 
 
-def velocity_cache(memory: str, stack: ExitStack) -> Any:
-    db = stack.enter_context(velocity.open(max_memory=memory, evict=True))
-    return db.create_collection("cache")
-
-
-def caches(entries: int, memory: str, stack: ExitStack) -> Iterator[tuple[str, Cache]]:
-    """Yield an empty cache of each installed library."""
-    cache = velocity_cache(memory, stack)
-
-    def get(id: str) -> Any:
-        found = cache.get(id)
-        return None if found is None else found.to_dict()
-
-    yield VELOCITY, Cache(get, cache.put)
-    if find_spec("cachetools"):
-        import cachetools
-
-        for name in "LRUCache", "LFUCache":
-            tools = getattr(cachetools, name)(entries)
-            yield f"cachetools `{name}`", Cache(tools.get, tools.__setitem__)
-    if find_spec("cachebox"):
-        import cachebox
-
-        for name in "LRUCache", "LFUCache":
-            box = getattr(cachebox, name)(entries)
-            yield f"cachebox `{name}`", Cache(box.get, box.insert)
-    if find_spec("theine"):
-        import theine
-
-        tlfu = theine.Cache(entries)
-        yield "theine", Cache(lambda id: tlfu.get(id)[0], tlfu.set)
-    if find_spec("diskcache"):
-        import diskcache
-
-        folder = stack.enter_context(tempfile.TemporaryDirectory())
-        disk = stack.enter_context(diskcache.Cache(folder, size_limit=size_of(memory)))
-        yield "diskcache", Cache(disk.get, disk.set)
-
-
-def hit_ratio(cache: Cache, trace: Iterable[int]) -> float:
-    hits = total = 0
-    for number in trace:
-        id = document_id(number)
-        total += 1
-        if cache.get(id) is None:
-            cache.put(id, document(number))
-        else:
-            hits += 1
-    return 100 * hits / total
-
-
-def mean_entries(memory: str, trace: Iterable[int]) -> int:
+def mean_entries(memory: int, trace: Iterable[int]) -> int:
     """Return the mean number of documents in VelocityDB during a trace, from the first eviction."""
     sizes: list[int] = []
     with ExitStack() as stack:
@@ -112,37 +65,6 @@ def mean_entries(memory: str, trace: Iterable[int]) -> int:
         return round(fmean(sizes)) if sizes else len(cache)
 
 
-def timed(call: Callable[..., Any], arguments: Iterator[tuple[Any, ...]], block_s: float) -> float:
-    """Return the nanoseconds per call in one block. Building the arguments is not timed."""
-    spent = calls = 0.0
-    while spent < block_s:
-        chunk = list(islice(arguments, CALLS_PER_SAMPLE))
-        started = time.thread_time()
-        for each in chunk:
-            call(*each)
-        spent += time.thread_time() - started
-        calls += CALLS_PER_SAMPLE
-    return spent / calls * 1e9
-
-
-def times(
-    named: dict[str, Cache], entries: int, rounds: int, block_s: float
-) -> dict[str, tuple[float, ...]]:
-    """Return the median nanoseconds of get and put."""
-    numbers = {name: count(1_000_000) for name in named}
-    for name, cache in named.items():
-        for id, fields in pairs(islice(numbers[name], 2 * entries)):
-            cache.put(id, fields)
-    samples: dict[str, list[tuple[float, float]]] = {name: [] for name in named}
-    with collector_off():
-        for name, cache in [*named.items()] * rounds:
-            written = timed(cache.put, pairs(numbers[name]), block_s)
-            last = next(numbers[name])
-            resident = ((document_id(last - 1 - n * 7 % (entries // 50)),) for n in count())
-            samples[name].append((timed(cache.get, resident, block_s), written))
-    return {name: tuple(map(median, zip(*each))) for name, each in samples.items()}
-
-
 def measure(
     memory: str = MEMORY,
     documents: int = DOCUMENTS,
@@ -152,16 +74,20 @@ def measure(
 ) -> Results:
     zipf: Access = Zipf(documents)
     traces = {"Zipf 0.99": zipf.take(accesses), "Zipf and scans": mixed(documents, accesses)}
-    entries = max(mean_entries(memory, trace) for trace in traces.values())
+    size = size_of(memory)
+    capacity = Capacity(max(mean_entries(size, trace) for trace in traces.values()), size)
+    installed = [each for each in LIBRARIES if each.package is None or version_of(each.package)]
     misses: dict[str, Rounds] = {title: {} for title in traces}
-    for title, trace in rounds * list(traces.items()):
-        with ExitStack() as stack:
-            for name, cache in caches(entries, memory, stack):
-                if name != "diskcache":
-                    misses[title].setdefault(name, []).append(100 - hit_ratio(cache, trace))
-    with ExitStack() as stack:
-        measured = times(dict(caches(entries, memory, stack)), entries, rounds, block_s)
-    return Results(entries, documents, rounds, misses, measured)
+    samples: dict[str, list[tuple[float, float]]] = {each.name: [] for each in installed}
+    for library in rounds * installed:
+        call = partial(call_with, library.package)
+        samples[library.name].append(call(trial.times, library, capacity, block_s))
+        if library.package != "diskcache":
+            for title, trace in traces.items():
+                ratio = call(trial.miss_ratio, library, capacity, trace)
+                misses[title].setdefault(library.name, []).append(ratio)
+    times = {name: tuple(map(median, zip(*each))) for name, each in samples.items()}
+    return Results(capacity.entries, documents, rounds, misses, times)
 
 
 def libraries_table(results: Results) -> str:

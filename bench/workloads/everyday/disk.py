@@ -6,11 +6,14 @@ python -m bench.workloads.everyday.disk [--count N] [--rounds N] [--dir DIRECTOR
 import time
 from contextlib import closing
 from importlib.util import find_spec
+from functools import partial
 from itertools import count as counter
 from pathlib import Path
 from typing import Any
 
 import velocity
+from bench.harness.interpreters import call_with, version_of
+from bench.peers.rocksdb import compacted_size
 from bench.harness.command import add_rounds, parser_for, progress, temporary_directory
 from bench.harness.data import document_id, pairs
 from bench.harness.packing import pack
@@ -30,19 +33,6 @@ def velocity_size(folder: Path, count: int) -> int:
             users.put_many(pairs(range(at, min(at + BATCH, count))))
         db.compact()
         verify("documents", len(users), count)
-    return disk_bytes(folder)
-
-
-def rocksdb_size(folder: Path, count: int) -> int:
-    from rocksdict import DBCompressionType, Options, Rdict
-
-    options = Options(raw_mode=True)
-    options.set_compression_type(DBCompressionType.lz4())
-    with closing(Rdict(str(folder), options)) as db:
-        for id, fields in pairs(range(count)):
-            db.put(id.encode(), pack(fields))
-        db.flush()
-        db.compact_range(None, None)
     return disk_bytes(folder)
 
 
@@ -73,8 +63,8 @@ def synced_updates(folder: Path, rounds: int) -> Rounds:
 
 def measure(count: int, rounds: int, parent: Path | None) -> dict[str, Any]:
     stores = {VELOCITY: velocity_size}
-    if find_spec("rocksdict"):
-        stores["RocksDB"] = rocksdb_size
+    if version_of("rocksdict"):
+        stores["RocksDB"] = partial(call_with, "rocksdict", compacted_size)
     sizes: Rounds = {name: [] for name in stores}
     for name, size_of in rounds * list(stores.items()):
         with temporary_directory(parent) as folder:

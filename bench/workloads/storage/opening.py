@@ -16,16 +16,18 @@ import subprocess
 import sys
 import tempfile
 import time
+from importlib import import_module
 from pathlib import Path
 from typing import Any
 
+from bench.harness.interpreters import python_for
 from bench.harness.command import ROOT, Progress
 from bench.harness.data import document, document_id
 from bench.harness.tables import table
 from bench.harness.timing import WrongAnswerError
 from bench.peers.interface import Variant
 from bench.peers.loading import load
-from bench.peers.registry import VARIANTS
+from bench.peers.registry import VARIANTS, package_of
 
 ENDS = ("close", "kill")
 
@@ -39,6 +41,8 @@ def fill(variant: str, directory: Path, count: int, end: str) -> None:
 
 
 def open_again(variant: str, directory: Path, count: int) -> dict[str, float]:
+    if package := package_of(variant):
+        import_module(package)  # not part of the opening time
     start = time.perf_counter()
     peer = VARIANTS[variant].open(directory)
     found = peer.get(document_id(count - 1))
@@ -49,8 +53,9 @@ def open_again(variant: str, directory: Path, count: int) -> dict[str, float]:
     return {"seconds": seconds}
 
 
-def _child(*arguments: str) -> subprocess.CompletedProcess[str]:
-    command = [sys.executable, "-m", "bench.workloads.storage.opening", *arguments]
+def _child(action: str, variant: str, *arguments: str) -> subprocess.CompletedProcess[str]:
+    python = python_for(package_of(variant))
+    command = [python, "-m", "bench.workloads.storage.opening", action, variant, *arguments]
     return subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=False)
 
 

@@ -21,6 +21,8 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, Protocol
 
+from bench.peers.registry import UNAVAILABLE
+from bench.harness.interpreters import call_with
 from bench.harness.command import (
     ROOT,
     add_rounds,
@@ -307,12 +309,11 @@ def run_child(action: str, name: str, directory: Path, count: int, seconds: floa
 
 def child(action: str, name: str, directory: Path, count: int, seconds: float = 0) -> Any:
     """Run "fill", "read", "work", "kill" or "compact" in a new process."""
-    command = [sys.executable, "-m", "bench.workloads.storage.restart", "--count", str(count)]
-    command += ["--seconds", str(seconds), "--child", action, name, str(directory)]
-    done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=False)
-    if done.returncode != (-signal.SIGKILL if action == "kill" else 0):
-        raise RuntimeError(f"{name}: {action} exited with status {done.returncode}")
-    return None if action == "kill" else json.loads(done.stdout)
+    try:
+        return call_with(PEER_MODULES.get(name), run_child, action, name, directory, count, seconds)
+    except subprocess.CalledProcessError as error:
+        if action != "kill" or error.returncode != -signal.SIGKILL:
+            raise
 
 
 def run_round(name: str, count: int, seconds: float, folder: Path) -> dict[str, float]:
@@ -344,7 +345,7 @@ def measure(
 ) -> dict[str, Rounds]:
     """Measure those of the *stores* that are installed. VelocityDB runs in two storage modes."""
     names = [name for name in STORES if name not in PEER_MODULES and VELOCITY in stores]
-    names += [name for name, module in PEER_MODULES.items() if name in stores and find_spec(module)]
+    names += [name for name in PEER_MODULES if name in stores and name not in UNAVAILABLE]
     results: dict[str, Rounds] = {}
     for name in rounds * names:
         with temporary_directory(parent) as folder:
@@ -379,12 +380,7 @@ def main(arguments: list[str] | None = None) -> None:
     )
     add_rounds(parser, 5)
     add_seconds(parser, 3, "the writes before a kill, in CPU time")
-    parser.add_argument("--child", nargs=3, help=argparse.SUPPRESS)
     options = parser.parse_args(arguments)
-    if options.child:
-        action, name, directory = options.child
-        print(json.dumps(run_child(action, name, Path(directory), options.count, options.seconds)))
-        return
     results = measure(options.stores, options.count, options.rounds, options.seconds, options.dir)
     print(restart_table(results, options.count, options.rounds, options.seconds))
 

@@ -9,20 +9,21 @@ from importlib.util import find_spec
 from pathlib import Path
 
 import velocity
+from bench.harness.interpreters import python_for, search_path
+from bench.peers.registry import UNAVAILABLE
 from bench.harness.command import ROOT, temporary_directory
 from bench.harness.data import pairs
 from bench.harness.rounds import Rounds, interleaved
 from bench.harness.tables import VELOCITY, latency_cell, table
 
 COUNT = 20_000
-BARE, FIRST_USE = "Interpreter", "Import, open, `get`, `find_one` and close"
+FIRST_USE = "Import, open, `get`, `find_one` and close"
 PEER_MODULES = {"SQLite": "sqlite3", "LMDB": "lmdb", "RocksDB": "rocksdict"}
 PROGRAMS = {
-    BARE: "pass",
     FIRST_USE: "import sys, velocity; db = velocity.open(sys.argv[1], storage_mode='persistent');"
     "assert db['users']['user5'] == db['users'].find_one({'email': 'u5@example.org'}); db.close()",
     VELOCITY: "import velocity",
-    **{store: f"import {module}" for store, module in PEER_MODULES.items() if find_spec(module)},
+    **{store: f"import {module}" for store, module in PEER_MODULES.items() if store not in UNAVAILABLE},
 }
 
 
@@ -31,27 +32,33 @@ def children_cpu_ns() -> int:
     return round((usage.ru_utime + usage.ru_stime) * 1e9)
 
 
-def measure(rounds: int, parent: Path | None) -> Rounds:
-    """Return the CPU time that each program adds to the startup of the interpreter.
+def run(package: str | None, code: str, folder: Path) -> None:
+    """Run a program in the interpreter of a package.
 
     The .pth files are not processed, because that of an editable install imports `re`, `enum` and
     other standard modules, which an installed wheel does not.
     """
-    environment = os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)}
+    environment = os.environ | {"PYTHONPATH": os.pathsep.join(search_path(package))}
     environment.pop("PYTHONDONTWRITEBYTECODE", None)
-    run = partial(subprocess.run, cwd=ROOT, env=environment, check=True)
+    command = [python_for(package), "-S", "-c", f"import site; {code}", folder]
+    subprocess.run(command, cwd=ROOT, env=environment, check=True)
+
+
+def measure(rounds: int, parent: Path | None) -> Rounds:
+    """Return the CPU time that each program adds to the startup of its interpreter."""
     with temporary_directory(parent) as folder:
         with velocity.open(folder, storage_mode="persistent") as database:
             users = database.create_collection("users")
             users.put_many(pairs(range(COUNT)))
             users.create_index("email")
-        runs = {
-            name: partial(run, [sys.executable, "-S", "-c", f"import site; {code}", folder])
-            for name, code in PROGRAMS.items()
-        }
+        runs = {}
+        for name, code in PROGRAMS.items():
+            package = PEER_MODULES.get(name)
+            runs[python_for(package)] = partial(run, package, "pass", folder)
+            runs[name] = partial(run, package, code, folder)
         times = interleaved(runs, rounds, clock=children_cpu_ns)
-    interpreter = min(times.pop(BARE))
-    return {name: [each - interpreter for each in taken] for name, taken in times.items()}
+    bare = {name: min(times[python_for(PEER_MODULES.get(name))]) for name in PROGRAMS}
+    return {name: [each - bare[name] for each in times[name]] for name in PROGRAMS}
 
 
 def startup_table(times: Rounds, rounds: int) -> str:
