@@ -56,6 +56,8 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - name: Install GCC 16
+        run: tools/install-gcc.sh >> "$GITHUB_PATH"
       - name: Limit address randomization to what the sanitizers support
         run: echo 28 > /proc/sys/vm/mmap_rnd_bits
       - run: ${{ matrix.command }}

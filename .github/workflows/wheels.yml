@@ -24,7 +24,7 @@ jobs:
           python-version: "3.15"
       - run: python -m pip install build
       - run: python -m build --sdist
-      - name: List the Python versions, which are built and tested in parallel
+      - name: List the interpreters, which are built and tested in parallel
         id: list
         run: sed -n '/^build = /{s/build = /pythons=/; s/-\*//g; p}' pyproject.toml >> "$GITHUB_OUTPUT"
       - name: Check that the tag matches the package version
@@ -64,6 +64,31 @@ jobs:
           path: wheelhouse/*.whl
           if-no-files-found: error
 
+  sbom:
+    needs: wheels
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
+        with:
+          python-version: "3.15"
+      - uses: actions/download-artifact@v8
+        with:
+          name: wheels-cp315-ubuntu-latest
+          path: dist
+      - run: python -m pip install cyclonedx-bom
+      - name: Describe an installation of a wheel with all its runtime extras
+        run: |
+          extras=$(cd .ci && python -c 'import check_dependencies as c; print(*c.RUNTIME_EXTRAS, sep=",")')
+          python -m venv --without-pip build/sbom
+          python -m pip --python build/sbom install "$(echo dist/*manylinux*.whl)[$extras]"
+          cyclonedx-py environment build/sbom --output-file velocitydb.cdx.json
+      - uses: actions/upload-artifact@v7
+        with:
+          name: sbom
+          path: velocitydb.cdx.json
+          if-no-files-found: error
+
   audit:
     runs-on: ubuntu-latest
     steps:
@@ -80,7 +105,7 @@ jobs:
     uses: ./.github/workflows/tests.yml
 
   publish:
-    needs: [wheels, audit, tests]
+    needs: [wheels, sbom, audit, tests]
     if: startsWith(github.ref, 'refs/tags/v')
     runs-on: ubuntu-latest
     environment: pypi

@@ -9,7 +9,7 @@ import sysconfig
 import time
 from pathlib import Path
 
-from bench.harness.interpreters import version_of
+from bench.harness.interpreters import ON_314, version_of
 
 
 def _first(path: str, prefix: str) -> str:
@@ -60,7 +60,12 @@ def python() -> str:
 
 def package_versions(*packages: str) -> list[str]:
     """Return the name and version of each Python package."""
-    return [f"{package} {version_of(package) or 'not installed'}" for package in packages]
+    found = []
+    for package in packages:
+        version = version_of(package)
+        where = " on Python 3.14" if package in ON_314 else ""
+        found.append(f"{package} {version}{where}" if version else f"{package} not installed")
+    return found
 
 
 def program_version(program: str) -> str:
