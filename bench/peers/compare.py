@@ -8,19 +8,18 @@ import json
 import math
 import select
 import subprocess
-import sys
 from collections.abc import Sequence
 from contextlib import ExitStack, closing
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
 
-from bench.harness.interpreters import python_for
-from bench.peers.registry import package_of
 from bench.harness.command import ROOT, progress, temporary_directory
 from bench.harness.costs import Comparison, Costs, peak_disk_bytes, write_back
+from bench.harness.interpreters import python_for
 from bench.peers.datasets import Dataset
 from bench.peers.mix import LOAD, Workload
+from bench.peers.registry import package_of
 
 
 @dataclass(frozen=True)

@@ -5,9 +5,9 @@ from contextlib import closing
 from itertools import islice
 from pathlib import Path
 
-from bench.harness.data import Fields, document_id, pairs
-from bench.harness.sizes import disk_bytes
+from bench.harness.data import Fields, pairs
 from bench.harness.packing import pack, unpack
+from bench.harness.sizes import disk_bytes
 from bench.peers.interface import CACHE_MB, PackedPeer, Tuning, Variant
 
 

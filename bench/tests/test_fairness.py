@@ -8,18 +8,17 @@ from pathlib import Path
 
 import pytest
 
+from bench.harness.data import Uniform
 from bench.harness.interpreters import call_with
-from bench.tests.peer_checks import documents_after
-from bench.peers.registry import package_of
-from bench.harness.data import Uniform, document
 from bench.harness.timing import Case, measure
 from bench.peers import ycsb
 from bench.peers.compare import Schedule, compare
 from bench.peers.datasets import Dataset
 from bench.peers.mix import LOAD, Workload
-from bench.peers.registry import STORES, UNAVAILABLE, VARIANTS, tuned_variants
+from bench.peers.registry import STORES, UNAVAILABLE, package_of, tuned_variants
 from bench.peers.sqlite import connect
 from bench.peers.worker import Worker
+from bench.tests.peer_checks import documents_after
 
 BURST_NS = 200_000_000
 

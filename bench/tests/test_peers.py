@@ -1,15 +1,12 @@
 """Every store implements the common interface as its measurements assume."""
 
-from importlib.util import find_spec
-
 import pytest
 
-from bench.harness.interpreters import call_with, version_of
-from bench.tests.peer_checks import check_interface
 from bench.harness import machine
-from bench.harness.data import document, pairs
+from bench.harness.interpreters import call_with, version_of
 from bench.peers import registry
 from bench.peers.registry import VARIANTS
+from bench.tests.peer_checks import check_interface
 
 PACKAGES = {"LMDB": "lmdb", "RocksDB": "rocksdict", "LevelDB": "plyvel", "diskcache": "diskcache"}
 

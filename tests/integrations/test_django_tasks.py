@@ -19,10 +19,10 @@ set_up()
 from django.core.cache import cache
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management import CommandError, call_command
-from django.test import override_settings
 from django.tasks import default_task_backend as backend
 from django.tasks import signals, task_backends
 from django.tasks.exceptions import TaskResultDoesNotExist
+from django.test import override_settings
 
 from support.backends import BACKENDS
 from support.django_site import tasks

@@ -18,8 +18,8 @@ from support.django_site import id_of, set_up, url_of, using, worker
 
 set_up()
 
-from django.utils import timezone
 from django.tasks import default_task_backend as backend
+from django.utils import timezone
 
 from support.django_site import tasks
 from support.manual import ROOT

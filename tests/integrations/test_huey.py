@@ -3,9 +3,7 @@
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
 from datetime import datetime, timedelta
-from importlib.metadata import version
 
 import pytest
 
@@ -13,7 +11,6 @@ pytest.importorskip("huey")
 
 from huey import Huey, chord, crontab, signals
 from huey.exceptions import HueyException, ResultTimeout, TaskException, TaskLockedException
-from packaging.version import Version
 
 import velocity
 from support.queues import BRIEF, HOUR, counted

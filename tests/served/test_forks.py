@@ -148,9 +148,7 @@ def test_asyncio_handles_work_in_a_fork(directory, in_fork):
 
 
 @with_hooks
-def test_asyncio_watch_that_waited_in_the_parent_works_in_a_fork(
-    tmp_path, in_fork
-):
+def test_asyncio_watch_that_waited_in_the_parent_works_in_a_fork(tmp_path, in_fork):
     async def prepare():
         db = await velocity.aio.connect(f"unix:{tmp_path}/data/velocity.sock")
         users = await db.create_collection("users")

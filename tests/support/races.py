@@ -2,7 +2,6 @@
 
 import ast
 import contextlib
-import gc
 import json
 import multiprocessing
 import random

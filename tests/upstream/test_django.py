@@ -4,14 +4,12 @@ import os
 import re
 import subprocess
 import sys
-import tempfile
-from importlib.metadata import version
 from pathlib import Path
 
 import pytest
 
 from support.manual import ROOT
-from support.upstream import CACHE, DOWNLOAD_TIMEOUT, source_of
+from support.upstream import source_of
 
 pytest.importorskip("django")
 

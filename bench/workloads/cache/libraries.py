@@ -9,34 +9,31 @@ timed put adds a new key to a full cache. Only diskcache and VelocityDB copy the
 """
 
 import argparse
-import tempfile
-import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable
 from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import partial
-from importlib.util import find_spec
-from itertools import count, islice
 from statistics import fmean, median
-from typing import Any, NamedTuple
 
-import velocity
-from bench.harness.interpreters import call_with, version_of
-from bench.workloads.cache import trial
-from bench.workloads.cache.trial import Capacity, Library, velocity_cache
 from bench.harness.command import require_release_build
-from bench.harness.data import Access, Zipf, document, document_id, pairs
+from bench.harness.data import Access, Zipf, document, document_id
+from bench.harness.interpreters import call_with, version_of
 from bench.harness.rounds import Rounds
 from bench.harness.tables import VELOCITY, counted, latency_cell, table
-from bench.harness.timing import collector_off
+from bench.workloads.cache import trial
 from bench.workloads.cache.hit_ratios import mixed
+from bench.workloads.cache.trial import Capacity, Library, velocity_cache
 from velocity.py.config.values import size_of
 
 PEERS = ("cachetools", "cachebox", "theine", "diskcache")
 MEMORY, DOCUMENTS, ACCESSES = "1MB", 30_000, 150_000
 LIBRARIES = [
     Library(None),
-    *(Library(package, policy) for package in ("cachetools", "cachebox") for policy in ("LRUCache", "LFUCache")),
+    *(
+        Library(package, policy)
+        for package in ("cachetools", "cachebox")
+        for policy in ("LRUCache", "LFUCache")
+    ),
     Library("theine"),
     Library("diskcache"),
 ]

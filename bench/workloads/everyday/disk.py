@@ -5,21 +5,19 @@ python -m bench.workloads.everyday.disk [--count N] [--rounds N] [--dir DIRECTOR
 
 import time
 from contextlib import closing
-from importlib.util import find_spec
 from functools import partial
 from itertools import count as counter
 from pathlib import Path
 from typing import Any
 
 import velocity
-from bench.harness.interpreters import call_with, version_of
-from bench.peers.rocksdb import compacted_size
 from bench.harness.command import add_rounds, parser_for, progress, temporary_directory
 from bench.harness.data import document_id, pairs
-from bench.harness.packing import pack
+from bench.harness.interpreters import call_with, version_of
 from bench.harness.rounds import Rounds, for_each, interleaved, verify
 from bench.harness.sizes import disk_bytes
 from bench.harness.tables import VELOCITY, latency_cell, table
+from bench.peers.rocksdb import compacted_size
 from bench.peers.sqlite import connect
 
 BATCH = 1_000

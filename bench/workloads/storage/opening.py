@@ -20,9 +20,9 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any
 
-from bench.harness.interpreters import python_for
 from bench.harness.command import ROOT, Progress
 from bench.harness.data import document, document_id
+from bench.harness.interpreters import python_for
 from bench.harness.tables import table
 from bench.harness.timing import WrongAnswerError
 from bench.peers.interface import Variant

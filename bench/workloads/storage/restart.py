@@ -7,24 +7,17 @@ loaded, read, given a random workload of two reads per write, killed while writi
 and compacted. Each step has a new process, whose CPU time includes all threads.
 """
 
-import argparse
 import importlib
-import json
 import os
 import random
 import signal
 import subprocess
-import sys
 import time
 from collections.abc import Callable, Container
-from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, Protocol
 
-from bench.peers.registry import UNAVAILABLE
-from bench.harness.interpreters import call_with
 from bench.harness.command import (
-    ROOT,
     add_rounds,
     add_seconds,
     parser_for,
@@ -32,11 +25,13 @@ from bench.harness.command import (
     temporary_directory,
 )
 from bench.harness.data import Fields, document, document_id
+from bench.harness.interpreters import call_with
 from bench.harness.packing import pack, unpack
 from bench.harness.page_cache import read_all
 from bench.harness.rounds import Rounds, for_each
 from bench.harness.sizes import disk_bytes, private_bytes
 from bench.harness.tables import VELOCITY, counted, latency_cell, table
+from bench.peers.registry import UNAVAILABLE
 from bench.peers.sqlite import connect
 
 CACHE_MB = 64

@@ -3,18 +3,16 @@
 import os
 import resource
 import subprocess
-import sys
 from functools import partial
-from importlib.util import find_spec
 from pathlib import Path
 
 import velocity
-from bench.harness.interpreters import python_for, search_path
-from bench.peers.registry import UNAVAILABLE
 from bench.harness.command import ROOT, temporary_directory
 from bench.harness.data import pairs
+from bench.harness.interpreters import python_for, search_path
 from bench.harness.rounds import Rounds, interleaved
 from bench.harness.tables import VELOCITY, latency_cell, table
+from bench.peers.registry import UNAVAILABLE
 
 COUNT = 20_000
 FIRST_USE = "Import, open, `get`, `find_one` and close"
@@ -23,7 +21,11 @@ PROGRAMS = {
     FIRST_USE: "import sys, velocity; db = velocity.open(sys.argv[1], storage_mode='persistent');"
     "assert db['users']['user5'] == db['users'].find_one({'email': 'u5@example.org'}); db.close()",
     VELOCITY: "import velocity",
-    **{store: f"import {module}" for store, module in PEER_MODULES.items() if store not in UNAVAILABLE},
+    **{
+        store: f"import {module}"
+        for store, module in PEER_MODULES.items()
+        if store not in UNAVAILABLE
+    },
 }
 
 

@@ -22,7 +22,9 @@ HOUR = 3600  # seconds: a lease that no stall can outlast
 def set_up(**more) -> None:
     """Configure Django, which is possible once in a process."""
     if not settings.configured:
-        settings.configure(INSTALLED_APPS=["velocity.django"], LOGGING_CONFIG=None, USE_TZ=True, **more)
+        settings.configure(
+            INSTALLED_APPS=["velocity.django"], LOGGING_CONFIG=None, USE_TZ=True, **more
+        )
         django.setup()
 
 

@@ -24,7 +24,9 @@ def build(directory: Path) -> dict[str, str]:
     """Compile meter.c, and return the environment variables of a process that uses it."""
     source, library = Path(__file__).with_suffix(".c"), directory / "meter.so"
     flags = ["-O1", "-U_FORTIFY_SOURCE", "-shared", "-fPIC"]
-    subprocess.run(["cc", "-std=gnu23", *flags, "-o", library, source, "-ldl"], check=True, timeout=DEADLINE)
+    subprocess.run(
+        ["cc", "-std=gnu23", *flags, "-o", library, source, "-ldl"], check=True, timeout=DEADLINE
+    )
     variables = {"LD_PRELOAD": str(library), "ARROW_DEFAULT_MEMORY_POOL": "system"}
     return variables | ({"PYTHONMALLOC": "malloc"} if SEES_PYTHON_MEMORY else {})
 

@@ -1,9 +1,5 @@
 """The core checks its assumptions about the interpreter at import, and falls back if they fail."""
 
-import sys
-
-import pytest
-
 from velocity._core import codec
 
 

@@ -1,7 +1,6 @@
 """Dicts that are copied from their shape and filled in place behave as any other dict."""
 
 import gc
-import sys
 import sysconfig
 
 import pytest

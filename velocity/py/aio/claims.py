@@ -1,7 +1,6 @@
 """Completes a claim whose task is cancelled, so that what it has claimed is not lost."""
 
 import asyncio
-import sys
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any

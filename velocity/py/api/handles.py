@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from functools import partial
+from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import (
@@ -16,7 +17,6 @@ from velocity.py.api.backend import Backend
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import METHODS, Call, Method, Target, intercepted
 from velocity.py.api.writes.attempts import Attempts
-from importlib import import_module
 from velocity.py.runtime.extras import missing_extra
 from velocity.py.runtime.threads import native_lock
 

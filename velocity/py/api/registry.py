@@ -4,9 +4,8 @@ They import `api`, so it can import them only on first use, and import-linter do
 No other module of `api` names a higher layer.
 """
 
-from typing import Any
-
 from importlib import import_module
+from typing import Any
 
 # Backends
 EMBEDDED_BACKEND = "velocity.py.embedded.backend:EmbeddedBackend"

@@ -1,9 +1,8 @@
 """Imports the modules that register stages and operators when one of these is first used."""
 
 from collections.abc import Iterable, Mapping
-from typing import Any, Protocol
-
 from importlib import import_module
+from typing import Any, Protocol
 
 
 class Registered(Protocol):

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import MISSING
 from datetime import datetime
 from functools import cached_property, lru_cache, partial
-from typing import Union, Any, NamedTuple, get_args, get_origin
+from typing import Any, NamedTuple, Union, get_args, get_origin
 
 from velocity.py.schema.model_fields import declared_fields, hints_of, is_qualified, is_typed_dict
 from velocity.py.schema.models import Reader, value_reader

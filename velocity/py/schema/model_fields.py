@@ -2,7 +2,6 @@
 
 import collections.abc
 import dataclasses
-import types
 import typing
 from collections.abc import Iterator, Mapping
 from datetime import date, datetime, timedelta

@@ -11,7 +11,7 @@ from decimal import Decimal
 from fractions import Fraction
 from functools import cached_property, lru_cache, partial
 from ipaddress import IPv4Address
-from typing import Union, Any, cast, get_args, get_origin
+from typing import Any, Union, cast, get_args, get_origin
 
 from velocity.py.schema.durations import duration_of
 from velocity.py.schema.model_fields import hints_of, is_qualified, is_typed_dict, unconstrained

@@ -1,13 +1,11 @@
 """The stored form, in typed collections, of types that documents do not support."""
 
-import re
 from collections.abc import Callable
 from datetime import date, datetime, time
 from decimal import Decimal
 from enum import Enum
 from typing import Any
 from uuid import UUID
-
 
 # Types that are stored as strings, with their parsers.
 TEXT_TYPES: dict[Any, Callable[[str], Any]] = {

@@ -6,8 +6,8 @@ import django
 from django.conf import settings
 from django.core.cache import cache
 from django.core.management import execute_from_command_line
-from django.utils import timezone
 from django.tasks import task
+from django.utils import timezone
 
 from support.sites.apps import KEEP, LEASE, URL, perform, serving
 

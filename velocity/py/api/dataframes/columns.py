@@ -9,6 +9,7 @@ import datetime as dt
 import sys
 from collections.abc import Callable, Iterable, Mapping, Set
 from functools import partial
+from importlib import import_module
 from importlib.util import find_spec
 from itertools import islice
 from typing import Any, Protocol
@@ -24,7 +25,6 @@ from velocity.py.api.dataframes.shapes import EXACT_MAX
 from velocity.py.api.registry import CONVERTED_STREAM, EMPTY_DEFINITION, UNIQUE_NAMES, load
 from velocity.py.language.expressions.time_zones import DEFAULT_ZONE, offset_of
 from velocity.py.language.id_field import ID
-from importlib import import_module
 from velocity.py.runtime.extras import missing_extra
 from velocity.py.values.ids import new_id
 

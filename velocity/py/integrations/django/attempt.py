@@ -8,12 +8,12 @@ from functools import partial
 from typing import Any
 
 from django.db import connections
+from django.tasks import base, signals
 
 import velocity
 from velocity.py.api.queue.events import DONE
 from velocity.py.api.queue.outages import FULL, TRANSIENT
 from velocity.py.integrations.django import records
-from django.tasks import base, signals
 from velocity.py.integrations.writes import retry_while_held, store_result
 
 # Not below "velocity", which is silent unless logging is configured.

@@ -4,13 +4,14 @@ import os
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
+from django.tasks import exceptions, signals
+from django.tasks.backends.base import BaseTaskBackend
+
 import velocity
 from velocity.py.api.queue.outages import with_resends
 from velocity.py.integrations.databases import database
 from velocity.py.integrations.django import records
 from velocity.py.integrations.django.attempt import Attempt, new_worker_id
-from django.tasks import exceptions, signals
-from django.tasks.backends.base import BaseTaskBackend
 from velocity.py.integrations.django.storage import check_options, checked_url
 
 DEFAULTS = {"url": None, "collection": None, "lease": 30, "max_attempts": 5, "keep": 86_400}

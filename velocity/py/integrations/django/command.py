@@ -6,12 +6,12 @@ from typing import Any
 
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError
+from django.tasks import task_backends
 
 import velocity
 from velocity.py.api.queue.outages import Outage
 from velocity.py.integrations.django.attempt import logger, new_worker_id
 from velocity.py.integrations.django.backend import TaskBackend
-from django.tasks import task_backends
 from velocity.py.integrations.django.shutdown import Shutdown
 
 # A signal must not interrupt a claim, whose job would stay held for a lease. So a worker waits in a

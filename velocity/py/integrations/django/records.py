@@ -11,11 +11,11 @@ from traceback import format_exception
 from typing import Any
 
 from django.conf import settings
+from django.tasks import base
+from django.utils.json import normalize_json
 from django.utils.module_loading import import_string
 
 import velocity
-from django.tasks import base
-from django.utils.json import normalize_json
 from velocity.py.integrations.django.framework import set_outcome
 
 Record = dict[str, Any]

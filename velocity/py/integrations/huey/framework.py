@@ -6,7 +6,6 @@ from functools import partial
 from typing import Any
 
 from huey import Huey, consumer
-from huey.storage import BaseStorage
 
 from velocity.py.runtime.stop_signals import StopRequests
 

@@ -20,7 +20,6 @@ import velocity
 from velocity.py.api.queue.outages import FULL, with_resends
 from velocity.py.api.writes.attempts import ATTEMPTS_MAX
 from velocity.py.integrations.databases import database
-from velocity.py.integrations.huey.framework import HAS_TASK_LEASES
 from velocity.py.integrations.levels import strong_collection
 from velocity.py.integrations.writes import current_jobs, is_job_of, retry_while_held, store_result
 

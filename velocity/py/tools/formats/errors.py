@@ -1,10 +1,10 @@
 """Errors in a user's input: a file, an argument or the parameter of a request."""
 
 from collections.abc import Sequence
+from importlib import import_module
 from typing import Any
 
 from velocity._core.suggestions import did_you_mean
-from importlib import import_module
 from velocity.py.runtime.extras import missing_extra
 
 

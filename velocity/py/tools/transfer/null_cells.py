@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import MISSING
 from types import NoneType
-from typing import Union, Any, Literal, NamedTuple, TypeVar, get_args, get_origin
+from typing import Any, Literal, NamedTuple, TypeVar, Union, get_args, get_origin
 
 from velocity._core.errors import SchemaError
 from velocity.py.schema.model_fields import declared_fields, is_qualified

@@ -1,7 +1,6 @@
 """The action `colonyos serve`: what `velocity serve` does, and the ColonyOS API on top of it."""
 
 import argparse
-import sys
 from importlib.util import find_spec
 from typing import Any
 
