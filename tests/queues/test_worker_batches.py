@@ -214,5 +214,8 @@ with velocity.open() as owner, velocity.serve(owner, "127.0.0.1:0") as server:
 
 
 @pytest.mark.skipif(find_spec("gevent") is None, reason="gevent is not installed")
-def test_greenlets_run_all_handlers_concurrently():
-    subprocess.run([sys.executable, "-c", GREENLETS], check=True, timeout=DEADLINE)
+@pytest.mark.parametrize("before_patching", ["", "import velocity.py.api.queue.worker"])
+def test_greenlets_run_all_handlers_concurrently(before_patching):
+    subprocess.run(
+        [sys.executable, "-c", before_patching + GREENLETS], check=True, timeout=DEADLINE
+    )

@@ -8,6 +8,7 @@ So the thread also kills an overdue command that needs one, if replication has s
 """
 
 import os
+import queue
 import threading
 import time
 from contextlib import suppress
@@ -25,7 +26,6 @@ from velocity.py.mongodb.client import errors
 from velocity.py.mongodb.client.commands import Commands, Running
 from velocity.py.mongodb.client.url import Url
 from velocity.py.mongodb.layout import Stored
-from velocity.py.runtime.wakeup import Wakeup
 
 Client = pymongo.MongoClient[Stored]
 
@@ -54,7 +54,7 @@ class Driver:
         self._timeout, self._commands, self._pin = timeout, commands, _Pin()
         self._pid = os.getpid()
         self._closing = threading.Lock()  # acquired once
-        self._stop = Wakeup()
+        self._stop: queue.SimpleQueue[None] = queue.SimpleQueue()
         self.client = self._new_client(url)
         self.database = self.client.get_default_database(
             codec_options=CodecOptions(), write_concern=MAJORITY
@@ -94,18 +94,22 @@ class Driver:
     def close(self) -> None:
         """Close the client, unless it belongs to the parent process."""
         if self._pid == os.getpid() and self._closing.acquire(blocking=False):
-            self._stop.set()
+            self._stop.put(None)
             with suppress(PyMongoError), pymongo.timeout(CLOSE_TIMEOUT):
                 self.client.close()
 
     def close_later(self) -> None:
         """Like `close`, but safe in a finalizer, which may run while the driver holds a lock."""
         if self._pid == os.getpid():
-            self._stop.set()
+            self._stop.put(None)
 
     def _supervise(self) -> None:
-        while not self._stop.wait(self._timeout / 2):
-            self._kill_stalled()
+        while True:
+            try:
+                self._stop.get(timeout=min(self._timeout / 2, threading.TIMEOUT_MAX))
+                break
+            except queue.Empty:
+                self._kill_stalled()
         self.close()
 
     def _kill_stalled(self) -> None:
