@@ -187,39 +187,6 @@ def test_scripts_with_functions_of_the_same_name(tmp_path):
     assert [run("-c", SCRIPT.format(result=n)) for n in (3, 4, 3)] == ["3 0", "4 0", "3 1"]
 
 
-# --- results of releases up to 0.3.0
-
-
-@pytest.fixture
-def untagged(db):
-    db.create_collection("results").put_many((f"({n},)", {"result": "stored"}) for n in (1, 2))
-    return db.memoize(collection="results")
-
-
-def test_untagged_results_are_hits_for_a_single_function(untagged):
-    for _ in range(2):
-        cached = untagged(double)
-        assert [cached(1), cached(2), cached(3)] == ["stored", "stored", 6]
-        assert cached.cache_info().currsize == 3
-    cached.cache_clear()
-    assert cached(1) == 2
-
-
-def test_untagged_results_are_not_used_by_either_of_two_functions(untagged):
-    functions = [untagged(double), untagged(triple)]
-    assert [each(1) for each in functions] == [2, 3]
-
-
-def test_a_later_function_ends_the_use_of_untagged_results(untagged):
-    assert untagged(double)(1) == "stored"
-    assert untagged(triple)(1) == 3
-    assert untagged(double)(2) == 4
-
-
-def test_untagged_results_are_hits_in_a_full_database():
-    with velocity.open(max_memory=1 << 20) as db:
-        results = db.create_collection("results")
-        with pytest.raises(velocity.MemoryLimitError):
-            for n in range(1 << 20):
-                results.put(f"({n},)", {"result": "stored"})
-        assert db.memoize(double, collection="results")(1) == "stored"
+def test_a_result_without_a_tag_is_a_miss(db):
+    db.create_collection("results").put("(1,)", {"result": "of any function"})
+    assert db.memoize(double, collection="results")(1) == 2

@@ -50,19 +50,16 @@ def test_equal_arguments_in_processes_with_different_hash_seeds(tmp_path):
     assert [misses("1", "1"), misses("2", "-1")] == [18, 0]
 
 
-@pytest.mark.parametrize(
-    "argument", [[1, "two"], list(range(50_000)), set(), {3, 1, 2}, [frozenset({"a"})]], ids=type
-)
-def test_results_stored_under_the_digest_of_a_plain_pickle(argument):
+@pytest.mark.parametrize("argument", [[1, "two"], list(range(50_000))], ids=len)
+def test_results_are_stored_under_the_digest_of_a_plain_pickle(argument):
     file = io.BytesIO()
     pickler = pickle.Pickler(file, 5)
     pickler.fast = True
     pickler.dump(((argument,), []))
     with velocity.open() as db:
-        db.create_collection("results").put(
-            hashlib.blake2b(file.getvalue(), digest_size=32).hexdigest(), {"result": "stored"}
-        )
-        assert db.memoize(collection="results")(len)(argument) == "stored"
+        db.memoize(collection="results")(len)(argument)
+        [id] = db["results"]
+    assert id.partition(":")[2] == hashlib.blake2b(file.getvalue(), digest_size=32).hexdigest()
 
 
 class Node:

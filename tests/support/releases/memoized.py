@@ -5,12 +5,11 @@ from decimal import Decimal
 
 import velocity
 from support.releases.manifests import fingerprint
-from velocity.py import colonyos
 
 COLLECTIONS = ("results", "keyed")
 MOMENT = datetime(2024, 2, 29, 12, 30, tzinfo=UTC)
 # Positional and keyword arguments whose cache keys depend only on the standard library.
-STABLE_CALLS = {
+CALLS = {
     "nothing": ((), {}),
     "text": (("tea",), {}),
     "1": ((1,), {}),
@@ -30,18 +29,9 @@ STABLE_CALLS = {
 }
 
 
-def unstable_calls(db: velocity.VelocityDB) -> dict[str, tuple]:
-    """Return calls that may be recomputed, because their keys name modules that can move."""
-    return {
-        "a Document": ((db["users"]["ada"],), {}),
-        "a Consistency": ((velocity.Consistency.STRONG,), {}),
-        "a Query": ((velocity.Query("users", limit=1),), {}),
-        "a Colony": ((colonyos.Colony(name="dev"),), {}),
-    }
-
-
 def check_results(db: velocity.VelocityDB, expected: dict) -> None:
-    computed = set()
+    """Check that results without a tag are misses, and that their arguments have the same ids."""
+    computed, untagged = set(), {each: set(db[each]) for each in COLLECTIONS}
 
     def function(*args, **kwargs):
         computed.add(name)
@@ -51,9 +41,11 @@ def check_results(db: velocity.VelocityDB, expected: dict) -> None:
     keyed = db.memoize(
         collection="keyed", ttl=100 * 365 * 86400, key=lambda *args, **kwargs: [args, kwargs]
     )(function)
-    for name, (args, kwargs) in (STABLE_CALLS | unstable_calls(db)).items():
+    for name, (args, kwargs) in CALLS.items():
         assert fingerprint([plain(*args, **kwargs), keyed(*args, **kwargs)]) == expected[name]
-    assert not computed & STABLE_CALLS.keys()
+    assert computed == CALLS.keys()
+    for each, ids in untagged.items():
+        assert {id.partition(":")[2] for id in set(db[each]) - ids} <= ids
 
 
 def double(n: int) -> int:

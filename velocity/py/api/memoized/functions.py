@@ -4,8 +4,6 @@ On a miss, one caller computes the result. Concurrent callers with the same argu
 computation and then look the result up again.
 
 In a named collection, the id of a result is the function's tag followed by the id of the arguments.
-Releases up to 0.3.0 stored results without a tag. Those are hits only while a single function is
-known to use the collection: the document `_OWNER` records it for other processes.
 """
 
 from __future__ import annotations
@@ -33,20 +31,18 @@ from velocity._core.errors import (
 from velocity._core.foreign import TimeToLive, plain
 from velocity.py.api.memoized import CacheInfo
 from velocity.py.api.memoized.identity import functions_of
-from velocity.py.api.memoized.ids import ids_of
+from velocity.py.api.memoized.ids import id_of
 from velocity.py.api.memoized.models import result_binding, stored_result, warn_of_models
 from velocity.py.api.writes.attempts import ATTEMPTS_MAX
 from velocity.py.runtime.threads import native_lock
 
 if TYPE_CHECKING:
-    from velocity._core.document import Document
     from velocity.py.api.database import VelocityDB
 
 
 _RESULT = "result"  # the field that holds the result
 _DONE: Future[None] = Future()
 _DONE.set_result(None)
-_OWNER = "owner of untagged results"  # not a possible id of a result
 
 
 class Memoized[**P, R](Protocol):
@@ -99,50 +95,29 @@ class _ResultCache:
         self.lock = native_lock()  # protects `pending` and the counters
         self.pending: dict[str, _Computation] = {}
 
-    def ids_of(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[str]:
+    def id_of(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> str:
         if self.key is not None:
             args, kwargs = (self.key(*args, **kwargs),), {}
         try:
-            return ids_of(args, kwargs)
+            return id_of(args, kwargs)
         except (pickle.PickleError, TypeError, AttributeError, ValueError, RecursionError) as error:
             raise TypeError(
                 f"cannot build a cache key from the arguments of {self.name}: {error}. "
                 "Pass key= to memoize, with a function that returns a picklable key"
             ) from error
 
-    def found(self, ids: list[str]) -> list[Any]:
+    def found(self, id: str) -> list[Any]:
         """Return a list with the cached result, or an empty list on a miss."""
-        document = self.results.get(self.prefix + ids[0])
-        if document is None and self.prefix:
-            document = self._untagged(ids)
+        document = self.results.get(self.prefix + id)
         if document is None:
             return []
         try:
-            result = self._result(ids[0], document)
+            result = self._result(id, document)
         except SchemaError:  # it was stored for another type
             return []
         with self.lock:
             self.hits += 1
         return [result]
-
-    def _untagged(self, ids: list[str]) -> Document | None:
-        """Return the result that an earlier release stored, unless another function may own it."""
-        for id in ids:
-            document: Document | None = self.results.get(id)
-            if document is not None:
-                return document if self._claim_untagged() else None
-        return None
-
-    def _claim_untagged(self) -> bool:
-        """Record that this function uses the collection. Return whether no other is known to."""
-        tag = self.identity.tag if len(self.functions) == 1 else None
-        owner = self.results.get(_OWNER)
-        with suppress(VelocityError):  # a full database still has hits
-            if owner is None:
-                owner = self.results.setdefault(_OWNER, {"tag": tag})
-            if owner["tag"] not in (tag, None):
-                self.results.put(_OWNER, {"tag": None})
-        return tag is not None and (owner is None or owner["tag"] == tag)
 
     def _result(self, id: str, fields: Any) -> Any:
         if self.binding is None:
@@ -202,8 +177,6 @@ class _ResultCache:
 
     def info(self) -> CacheInfo:
         size = len(self.results)
-        if self.prefix and size and _OWNER in self.results:
-            size -= 1
         with self.lock:
             return CacheInfo(self.hits, self.misses, None, size)
 
@@ -232,11 +205,10 @@ def _collection_for(db: VelocityDB, name: str, collection: str | None) -> Any:
 def _call(cache: _ResultCache, function: Callable[..., Any]) -> Callable[..., Any]:
     @functools.wraps(function)
     def call(*args: Any, **kwargs: Any) -> Any:
-        ids = cache.ids_of(args, kwargs)
-        id = ids[0]
+        id = cache.id_of(args, kwargs)
         for _ in range(ATTEMPTS_MAX):
             ended = cache.ended
-            if found := cache.found(ids):
+            if found := cache.found(id):
                 return found[0]
             done = cache.begin_computation(id, ended, threading.get_ident())
             if done is None:
@@ -266,11 +238,10 @@ def _coroutine(
 
     @functools.wraps(function)
     async def call(*args: Any, **kwargs: Any) -> Any:
-        ids = cache.ids_of(args, kwargs)
-        id = ids[0]
+        id = cache.id_of(args, kwargs)
         for _ in range(ATTEMPTS_MAX):
             ended = cache.ended
-            if found := await run(cache.found, ids):
+            if found := await run(cache.found, id):
                 return found[0]
             done = cache.begin_computation(id, ended, asyncio.current_task())
             if done is None:

@@ -32,7 +32,7 @@ from types import (
 from typing import Any
 from weakref import WeakValueDictionary
 
-from velocity.py.api.memoized.ids import ids_of
+from velocity.py.api.memoized.ids import id_of
 from velocity.py.runtime.threads import native_lock
 
 _DEPTH_MAX = 16  # levels of functions that capture functions
@@ -120,7 +120,7 @@ def _is_container(kind: type) -> bool:
 def _content(value: object) -> str | None:
     """Return the id that the value would have as an argument, or None if it cannot be one."""
     try:
-        return ids_of((value,), {})[0]
+        return id_of((value,), {})
     except Exception:  # a class can refuse to be pickled with any error
         return None
 
@@ -194,7 +194,7 @@ def _module_name(function: FunctionType | type) -> str | None:
 def _describe_code(code: CodeType) -> object:
     """Describe the instructions, without their file and line numbers."""
     constants = [
-        _describe_code(each) if isinstance(each, CodeType) else ids_of((each,), {})[0]
+        _describe_code(each) if isinstance(each, CodeType) else id_of((each,), {})
         for each in code.co_consts
     ]
     return code.co_code, code.co_names, code.co_freevars, constants
@@ -206,9 +206,6 @@ class Functions:
     def __init__(self, db: object) -> None:
         self._db = db  # keeps its id from being reused
         self._identities: WeakValueDictionary[str, Identity] = WeakValueDictionary()
-
-    def __len__(self) -> int:
-        return len(self._identities)
 
     def add(self, function: Callable[..., Any]) -> Identity:
         """Return the function's identity. Its tag is reserved while it is referenced."""

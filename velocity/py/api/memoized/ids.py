@@ -16,26 +16,21 @@ _PROTOCOL = 5
 _SET_REDUCERS = (set.__reduce__, frozenset.__reduce__)
 
 
-def ids_of(args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[str]:
-    """Return the ids to look up for a call. A new result is stored under the first.
-
-    Arguments that contain a set have a second id, with the elements in iteration order, because
-    existing databases hold results under it. Raises whatever pickle raises.
-    """
+def id_of(args: tuple[Any, ...], kwargs: dict[str, Any]) -> str:
+    """Return the id of a call's arguments. Raises whatever pickle raises."""
     named = sorted(kwargs.items())
     if _SCALARS.issuperset(map(type, args)) and _SCALARS.issuperset(map(type, kwargs.values())):
         text = repr((args, named) if named else args)
         if len(text) <= _REPR_MAX:
-            return [text]
-    canonical = _SortingPickler()
-    pickles = [canonical.dumps((args, named))]
-    if canonical.found_set:
-        pickles.append(_Pickler().dumps((args, named)))
-    return [hashlib.blake2b(each, digest_size=32).hexdigest() for each in pickles]
+            return text
+    return hashlib.blake2b(_Pickler().dumps((args, named)), digest_size=32).hexdigest()
 
 
 class _Pickler(pickle.Pickler):
-    """Pickles one value. The result does not depend on which of its parts are the same object."""
+    """Pickles one value. The result does not depend on which of its parts are the same object.
+
+    It sorts the elements of every set, whose order depends on the hash seed of the process.
+    """
 
     def __init__(self) -> None:
         self._file = io.BytesIO()
@@ -46,19 +41,12 @@ class _Pickler(pickle.Pickler):
         self.dump(value)
         return self._file.getvalue()
 
-
-class _SortingPickler(_Pickler):
-    """Sorts the elements of every set: iteration order depends on the hash seed of the process."""
-
-    found_set = False
-
     def persistent_id(self, value: Any) -> object:
         """Replace a set. This is the only hook that pickle calls for built-in types."""
         if not isinstance(value, (set, frozenset)) or not _is_pickled_as_set(type(value)):
             return None
-        self.found_set = True
         kind, (elements,), state = value.__reduce__()  # type: ignore[str-unpack]
-        return kind, sorted(_SortingPickler().dumps(each) for each in elements), state
+        return kind, sorted(_Pickler().dumps(each) for each in elements), state
 
 
 def _is_pickled_as_set(kind: Any) -> bool:
