@@ -43,11 +43,6 @@ def model(db, queue):
     with velocity.open() as other:
         model = other.create_collection("jobs")
         model.put_many({id: db["jobs"][id].to_dict() for id in IDS})
-        for lease in db["jobs"].find({"state": "lease"}):
-            model.update(lease["job"], {"due": lease["due"]})
-        assert model["large"]["due"] / 1e9 == pytest.approx(
-            queue.get("large").due.timestamp(), abs=1
-        )
         yield model
 
 
@@ -94,6 +89,11 @@ def test_reads_by_id_and_scans(queue, model, tmp_path):
     assert read(queue.jobs) == read(model)
     with pytest.raises(KeyError):
         queue.jobs[SETTINGS]
+
+
+def test_the_listing_has_the_end_of_a_large_jobs_lease(queue):
+    ends = {job.id: job.due.timestamp() - time.time() for job in queue.list("held")}
+    assert ends == pytest.approx({"large": HOUR / 4, "small": HOUR}, abs=DEADLINE)
 
 
 def test_queries(queue, model):
@@ -174,11 +174,6 @@ def test_a_write_inside_a_transaction_warns(db, queue):
         queue.jobs.delete("A")
 
 
-def test_the_filter_for_all_reserved_ids_deletes_the_rules(queue):
-    queue.jobs.delete_where({"_id": {"$regex": "^_velocity/"}})
-    assert rules(queue) == ({}, [], []) and list(queue.jobs) == IDS
-
-
 @pytest.mark.needs("explain")
 def test_queries_keep_their_indexes(db, queue):
     queue.put_many({"user": n} for n in range(200))
@@ -202,7 +197,7 @@ def test_asyncio(scratch):
             assert rows([each async for each in jobs.scan()]) == found
             assert rows([each async for each in jobs.cursor(sort="_id")]) == found
             assert (await jobs.get("z"))["due"] == found[1]["due"]
-            assert found[1]["due"] / 1e9 < time.time() + 1.5 * HOUR and await job.done()
+            assert await job.done()
             async with db.transaction():
                 with pytest.warns(velocity.UsageWarning):
                     await jobs.delete_where({})

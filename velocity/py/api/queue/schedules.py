@@ -2,8 +2,7 @@
 
 A schedule's document has `schedule: {job, timing, next, last, error}`. `next` is the time of the
 next occurrence. It equals the document's `due`, except while that occurrence is postponed by an
-error. `last` is the time in the id of the latest job. Release 0.3.0 keeps only `job` and `timing`
-when it enqueues, so `overlap` is in `timing`, and `last` may be missing.
+error. `last` is the time in the id of the latest job. It may be missing. `overlap` is in `timing`.
 
 The core only detects that a schedule is due, because computing the next occurrence needs a time
 zone database.

@@ -5,7 +5,6 @@ import re
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import replace
 from functools import cache, partial
 from types import SimpleNamespace
 from typing import Any
@@ -19,24 +18,17 @@ from velocity._core.limits import checked
 from velocity._core.reprs import lazy_repr
 from velocity._core.usage import forwarder
 from velocity.py.api.backend import DocumentScan
-from velocity.py.api.collection import Collection, Level
+from velocity.py.api.collection import Collection
 from velocity.py.api.handles import ProxyCollection
 from velocity.py.api.methods import Call, Method
 from velocity.py.api.queue.documents import OTHER_STATES, RESERVED
 from velocity.py.api.queue.info import STATES
-from velocity.py.api.queue.lease_ends import (
-    LeaseEnds,
-    has_lease_document,
-    summarizes,
-    with_lease_end,
-    without,
-)
 from velocity.py.api.writes.bulk import id_list
 from velocity.py.language.arguments import ANY_ORDER, checked_count, has_operators
 from velocity.py.language.id_field import ID
 
 OTHERS = {"state": {"$in": OTHER_STATES}}
-RESERVED_ID = {"$regex": f"^{RESERVED}"}
+SUMMARIZING_STAGES = {"$count", "$group", "$sortByCount"}
 JOB_ONLY_FIELDS = ("body", "priority", "key", "attempts", "worker", "result", "error")
 
 
@@ -139,16 +131,15 @@ def _only_jobs(
     if is_summary and filter.keys() <= {"state", "topic"}:
         states = [state for state in STATES if compiled.matches({"state": state})]
         return {**filter, "state": {"$in": states}}
-    return without(filter, OTHERS)
+    if "$nor" in filter:
+        filter = {"$and": [filter]}
+    return {**filter, "$nor": [OTHERS]}  # which the planner ignores
 
 
 def _query(jobs: Collection, method: Method, given: dict[str, Any]) -> Any:
     filter = jobs._plain_filter(given.get("filter"))
-    if method.name == "delete_where" and filter == {ID: RESERVED_ID}:
-        return jobs.delete_where(**given)  # how the manual of 0.3.0 deletes all rules
     restricted = _only_jobs(jobs, filter, method._summarizes)
-    ends = LeaseEnds(jobs, given.get("consistency"))
-    result = ends.query(method, {**given, "filter": restricted})
+    result = method.invoke(jobs, **{**given, "filter": restricted})
     if isinstance(result, QueryResult) and result.has_more:  # its `total` is a summary
         count = partial(JobsView(jobs).count, consistency=given.get("consistency"))
         counter: Any = SimpleNamespace(count=count)
@@ -161,7 +152,7 @@ def _query(jobs: Collection, method: Method, given: dict[str, Any]) -> Any:
 def _aggregate(jobs: Collection, method: Method, given: dict[str, Any]) -> Any:
     """Call a method that takes a pipeline. An invalid stage has its number in the caller's list."""
     try:
-        stages = _pipeline(jobs, given["pipeline"], given.get("consistency"))
+        stages = _pipeline(jobs, given["pipeline"])
         return method.invoke(jobs, **{**given, "pipeline": stages})
     except QueryError:
         from velocity.py.api.reads.aggregation import check_stages
@@ -173,7 +164,7 @@ def _aggregate(jobs: Collection, method: Method, given: dict[str, Any]) -> Any:
         raise
 
 
-def _pipeline(jobs: Collection, pipeline: Any, consistency: Level) -> Any:
+def _pipeline(jobs: Collection, pipeline: Any) -> Any:
     if not isinstance(pipeline, (list, tuple)):
         return pipeline  # which the collection rejects
     stages = [jobs._plain(stage) for stage in pipeline]
@@ -184,8 +175,12 @@ def _pipeline(jobs: Collection, pipeline: Any, consistency: Level) -> Any:
             del stages[0]
         case _:
             filter = {}
-    is_summary = bool(stages) and summarizes(stages[0])
-    return LeaseEnds(jobs, consistency).pipeline(_only_jobs(jobs, filter, is_summary), stages)
+    is_summary = bool(stages) and _summarizes(stages[0])
+    return [{"$match": _only_jobs(jobs, filter, is_summary)}, *stages]
+
+
+def _summarizes(stage: Any) -> bool:
+    return isinstance(stage, Mapping) and stage.keys() <= SUMMARIZING_STAGES
 
 
 def _watch(jobs: Collection, filter: Any = None, since: Any = None) -> Any:
@@ -206,11 +201,7 @@ def _search(jobs: Collection, text: str, fields: Any = None, limit: int = 10) ->
     hits = jobs.search(text, fields, limit)
     if not all(_is_job(hit.document) for hit in hits):
         hits = jobs.search(text, fields, limit + jobs.count(OTHERS))
-    return [
-        replace(hit, document=with_lease_end(jobs, hit.document))
-        for hit in hits
-        if _is_job(hit.document)
-    ][:limit]
+    return [hit for hit in hits if _is_job(hit.document)][:limit]
 
 
 def _popitem(jobs: Collection) -> tuple[str, Document]:
@@ -224,14 +215,12 @@ def _popitem(jobs: Collection) -> tuple[str, Document]:
 
 
 def _is_job(document: Document) -> bool:
-    """Decide by the state, because a job of 0.2.0 may have a reserved id."""
+    """Decide by the state, because a job that 0.2.0 stored may have a reserved id."""
     return document.get("state") not in OTHER_STATES
 
 
-def _shown(jobs: Collection, document: Document | None) -> Document | None:
-    if document is None or not _is_job(document):
-        return None
-    return with_lease_end(jobs, document)
+def _shown(document: Document | None) -> Document | None:
+    return document if document is not None and _is_job(document) else None
 
 
 def _is_hidden(jobs: Collection, id: object) -> bool:
@@ -239,12 +228,12 @@ def _is_hidden(jobs: Collection, id: object) -> bool:
 
 
 def _get(jobs: Collection, id: str, default: Any = None, **options: Any) -> Any:
-    job = _shown(jobs, jobs.get(id, **options))
+    job = _shown(jobs.get(id, **options))
     return default if job is None else job
 
 
 def _get_many(jobs: Collection, **given: Any) -> list[Document | None]:
-    return [_shown(jobs, document) for document in jobs.get_many(**given)]
+    return [_shown(document) for document in jobs.get_many(**given)]
 
 
 def _delete_many(jobs: Collection, ids: Any, **options: Any) -> int:
@@ -295,11 +284,11 @@ def _is_ordinary(item: str | Document) -> bool:
     """Return whether an item of a scan appears as it is stored, so that it needs no other read."""
     if isinstance(item, str):
         return not item.startswith(RESERVED)
-    return _is_job(item) and not has_lease_document(item)
+    return _is_job(item)
 
 
 def _scan(jobs: Collection, limit: Any = None, **given: Any) -> _Scan:
-    return _Scan(jobs.scan(**given), partial(_shown, jobs), checked_count("limit", limit))
+    return _Scan(jobs.scan(**given), _shown, checked_count("limit", limit))
 
 
 def _ids(jobs: Collection) -> _Scan:
