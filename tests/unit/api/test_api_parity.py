@@ -68,9 +68,9 @@ def test_typed_collection_has_each_member(kind, typed):
     for name in sorted(methods(kind)):
         expected = parameters(getattr(kind, name))
         if name in ("add", "insert", "put", "replace"):
-            expected.insert(expected.index("fields"), "value")
+            expected[expected.index("fields")] = "value"
         elif name in ("pop", "setdefault"):  # as in MutableMapping
-            expected = ["self", "key", "default", "id"]
+            expected = ["self", "key", "default"]
         own = [each for each in parameters(getattr(typed, name)) if each != "exclude_unset"]
         assert own == expected, name
         assert not getattr(typed, name).__module__.startswith("collections"), name  # a mixin

@@ -39,7 +39,6 @@ from velocity.py.api.collection import REQUIRED, Filter, Level
 from velocity.py.api.methods import METHODS, Timeout
 from velocity.py.api.typed.collection import TypedCollection
 from velocity.py.api.typed.documents import Id, TypedDocuments, TypedTransaction, given
-from velocity.py.api.typed.parameters import key_of
 from velocity.py.api.typed.results import TypedChangeEvent
 from velocity.py.runtime.threads import no_op
 
@@ -303,14 +302,10 @@ class AsyncTypedCollection[T](
     async def pop(self, key: Id) -> T: ...
     @overload
     async def pop[D](self, key: Id, default: D) -> T | D: ...
-    @overload
-    async def pop(self, *, id: Id) -> T: ...
-    @overload
-    async def pop[D](self, *, id: Id, default: D) -> T | D: ...
     @forwarder
-    async def pop(self, key: Id = REQUIRED, default: Any = REQUIRED, *, id: Id = REQUIRED) -> Any:
+    async def pop(self, key: Id, default: Any = REQUIRED) -> Any:
         """Atomically delete a document and return its instance. See `TypedCollection.pop`."""
-        return await self._claim("pop", key_of(key, id), default)
+        return await self._claim("pop", key, default)
 
     def watch(
         self,

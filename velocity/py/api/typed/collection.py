@@ -52,7 +52,6 @@ from velocity.py.api.registry import TYPED_IMPORT_FILE, TYPED_PUT_ARROW, load
 from velocity.py.api.typed import defaults, validated_writes
 from velocity.py.api.typed.documents import Id, TypedDocuments, TypedTransaction, Update, given
 from velocity.py.api.typed.filters import stored_filter
-from velocity.py.api.typed.parameters import key_of
 from velocity.py.api.typed.pipelines import stored_pipeline, stored_projection
 from velocity.py.api.typed.results import TypedChangeEvent, TypedSearchHit, TypedWatch
 from velocity.py.api.typed.unique import unique_index_problem
@@ -391,14 +390,10 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
     def pop(self, key: Id) -> T: ...
     @overload
     def pop[D](self, key: Id, default: D) -> T | D: ...
-    @overload
-    def pop(self, *, id: Id) -> T: ...
-    @overload
-    def pop[D](self, *, id: Id, default: D) -> T | D: ...
     @forwarder
-    def pop(self, key: Id = REQUIRED, default: Any = REQUIRED, *, id: Id = REQUIRED) -> Any:
+    def pop(self, key: Id, default: Any = REQUIRED) -> Any:
         """Atomically delete a document and return its instance. See `Collection.pop`."""
-        stored_id = self._binding.key(key_of(key, id))
+        stored_id = self._binding.key(key)
         run = partial(take, find=lambda of: of.get(stored_id), before_write=self._item)
         taken = self._atomic("pop", run)
         if taken is None and default is REQUIRED:
@@ -421,9 +416,8 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         return document.id, _validated(self._convert, document)
 
     @forwarder
-    def setdefault(self, key: Id = REQUIRED, default: T | None = None, *, id: Id = REQUIRED) -> T:
+    def setdefault(self, key: Id, default: T | None = None) -> T:
         """Return an instance, inserting `default` if there is none. See `Collection.setdefault`."""
-        key = key_of(key, id)
         if default is None:
             return self._call("get", self._existing, self._binding.key(key))
         return self._call("setdefault", self._convert, *self._pair(key, default, False))

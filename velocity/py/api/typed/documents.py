@@ -28,12 +28,11 @@ from velocity._core.usage import (
 from velocity.py.api.checks.operand_checks import open_checks
 from velocity.py.api.checks.sampling import BoundModel, Check, identity_of, sampler_of
 from velocity.py.api.checks.usage import checks_arguments
-from velocity.py.api.collection import REQUIRED, Collection, Filter, Level, Objects
+from velocity.py.api.collection import Collection, Filter, Level, Objects
 from velocity.py.api.methods import Timeout
 from velocity.py.api.typed import origins
 from velocity.py.api.typed.assignments import Assignments
 from velocity.py.api.typed.harmless import harmless_test
-from velocity.py.api.typed.parameters import value_of
 from velocity.py.api.typed.patches import warn_of_defaults
 from velocity.py.api.typed.pipelines import stored_projection
 from velocity.py.api.typed.query_checks import checks_of
@@ -230,9 +229,8 @@ class TypedDocuments[T](PymongoRemedies):
     @forwarder
     def add(
         self,
-        value: T = REQUIRED,
+        value: T,
         *,
-        fields: T = REQUIRED,
         ttl: TimeToLive | None = None,
         consistency: Level = None,
     ) -> str:
@@ -241,8 +239,6 @@ class TypedDocuments[T](PymongoRemedies):
         The id is generated unless the instance's id field is set. An id that already exists raises
         `DuplicateKeyError`.
         """
-        if value is REQUIRED or fields is not REQUIRED:
-            value = value_of(value, fields, REQUIRED)
         id, stored = self._new_pair(value)
         if self._binding.id is None:
             return self._call("add", str, stored, ttl=ttl, consistency=consistency)
@@ -254,7 +250,6 @@ class TypedDocuments[T](PymongoRemedies):
         id: Id | T,
         value: T | None = None,
         *,
-        fields: T | None = None,
         ttl: TimeToLive | None = None,
         consistency: Level = None,
     ) -> int:
@@ -262,8 +257,6 @@ class TypedDocuments[T](PymongoRemedies):
 
         An instance whose id field is set can be passed alone.
         """
-        if fields is not None:
-            value = value_of(value, fields)
         pair = self._pair(id, value, overwrites=False)
         return self._call("insert", int, *pair, ttl=ttl, consistency=consistency)
 
@@ -273,7 +266,6 @@ class TypedDocuments[T](PymongoRemedies):
         id: Id | T,
         value: T | None = None,
         *,
-        fields: T | None = None,
         ttl: TimeToLive | None = None,
         consistency: Level = None,
     ) -> int:
@@ -281,8 +273,6 @@ class TypedDocuments[T](PymongoRemedies):
 
         An instance whose id field is set can be passed alone. Its version field is ignored.
         """
-        if fields is not None:
-            value = value_of(value, fields)
         key, stored = self._pair(id, value)
         if self._direct is not None and ttl is None and consistency is None:
             return self._direct.put(key, stored)
@@ -294,7 +284,6 @@ class TypedDocuments[T](PymongoRemedies):
         id: Id | T,
         value: T | None = None,
         *,
-        fields: T | None = None,
         ttl: TimeToLive | None = None,
         consistency: Level = None,
     ) -> int:
@@ -302,8 +291,6 @@ class TypedDocuments[T](PymongoRemedies):
 
         An instance whose id field is set can be passed alone. Its version field is ignored.
         """
-        if fields is not None:
-            value = value_of(value, fields)
         return self._call("replace", int, *self._pair(id, value), ttl=ttl, consistency=consistency)
 
     @forwarder
