@@ -133,7 +133,7 @@ def test_a_graph_that_is_revived_before_its_first_batch_still_ends(adapter):
     with crash_after(0):
         adapter.cancel_process_graph(graph.processgraphid)
     graph.set_storage(adapter)
-    graph.resolve()  # as each step of a 0.2.0 server does
+    graph.resolve()
     adapter.resume_operations(0)
     assert states(adapter, graph) == (CANCELLED, {CANCELLED: WIDTH + 2})
 

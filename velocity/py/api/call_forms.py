@@ -1,6 +1,6 @@
 """Forms of calls that a handle rewrites as plainer ones, before its backend sees them.
 
-Servers and the Raft log receive only the plain forms, which every release evaluates alike.
+`upsert`, mappings of documents and `batch_size` are thus implemented once, for all backends.
 """
 
 from __future__ import annotations

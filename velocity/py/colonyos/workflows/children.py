@@ -19,7 +19,7 @@ from velocity.py.colonyos.workflows.submission import spec_in_workflow
 
 
 class ParentNotHeldError(PermissionDeniedError, ProcessStateError):
-    """Another executor has the parent. Programs of earlier releases catch ProcessStateError."""
+    """Another executor has the parent."""
 
 
 class Children(Store):

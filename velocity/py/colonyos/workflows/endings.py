@@ -80,7 +80,7 @@ def _end_in_batches(operation: Operation, **arguments: Any) -> None:
 
 
 def _restore_state(ending: Ending, step: Step) -> None:
-    """Before the first batch, ProcessGraph.resolve() or a 0.2.0 server can revive the graph."""
+    """Before the first batch, ProcessGraph.resolve() can revive the graph."""
     graph = step.get("processgraphs", ending.graph_id)
     if graph is not None and graph["state"] in (WAITING, RUNNING):
         put_graph_in_state(step, graph.id, ending.state, ending.moment)
