@@ -170,7 +170,7 @@ def test_a_write_just_before_the_validator_is_sealed(db, other, url, is_interrup
     monkeypatch.setattr(catalog, "CACHE_MAX", 24 * 3600.0)
     monkeypatch.setattr(unsealed, "PATIENCE", 0.0)
     items, outdated = new_items(db), other["items"]
-    with after(sealing, "seal_until_quiet", lambda: outdated.put("late", {})):
+    with after(sealing, "seal_outdated", lambda: outdated.put("late", {})):
         if is_interrupted:
             with after(ddl, "enforce", interrupt), pytest.raises(KeyboardInterrupt):
                 items.drop_index("m_1")
@@ -188,7 +188,7 @@ def test_a_long_change_does_not_look_abandoned(db, url):
             eventually(lambda: entries.find_one({"applying": {"$gt": began}}), every=0.1)
 
     items = new_items(db)
-    with after(sealing, "seal_until_quiet", wait_for_renewal):
+    with after(sealing, "seal_outdated", wait_for_renewal):
         items.drop_index("m_1")
 
 

@@ -180,7 +180,7 @@ def test_an_outdated_handle_cannot_delete_after_a_rename(db, root, items, monkey
 def test_a_write_just_before_the_fence_is_checked(root, items, monkeypatch):
     monkeypatch.setattr(catalog, "CACHE_MAX", 24 * 3600.0)
     outdated = root["items"]
-    with after(sealing, "seal_until_quiet", lambda: outdated.put("late", {"n": "text"})):
+    with after(sealing, "seal_outdated", lambda: outdated.put("late", {"n": "text"})):
         with pytest.raises(SchemaError, match="late"):
             items.evolve(TYPED)
     assert items.schema is None

@@ -102,7 +102,7 @@ def test_upserts_with_overlapping_filters_insert_one_document(db, other, items, 
         items.clear()
 
 
-def test_an_open_upsert_excludes_the_lock_of_earlier_releases(db, other, items):
+def test_an_open_upsert_excludes_a_lock_of_the_whole_collection(db, other, items):
     def lock():
         with entries(other).database.client.start_session() as session:
             session.start_transaction()

@@ -359,7 +359,7 @@ class Catalog:
         connection = self._connection
         with heartbeat(connection, self._entries, definition, "applying"), self.using(definition):
             if definition.applying:
-                sealing.seal_until_quiet(connection, definition, is_in_use)
+                sealing.seal_outdated(connection, definition, is_in_use)
             if self._is_outdated(definition):
                 return False
             self._fences.install(definition)

@@ -1,6 +1,6 @@
 """Makes the server reject the writers of earlier generations, with the privileges of the user.
 
-The usual fence is the collection's validator, whose rejections all releases answer by repeating the
+The usual fence is the collection's validator, whose rejections clients answer by repeating the
 write. Changing it needs `collMod`, which the role `readWrite` lacks. Such a user builds a *fence
 index* instead: a geospatial index on the generation, for only the documents of earlier ones. A
 number is no location, so MongoDB rejects every document that the index would cover.

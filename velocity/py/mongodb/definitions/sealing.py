@@ -22,8 +22,7 @@ from velocity.py.mongodb.client.connection import Connection, within_limit
 from velocity.py.mongodb.definitions.definition import Definition
 from velocity.py.mongodb.layout import SEALED
 
-# The seconds for which a client writes under a cached definition.
-OUTDATED, OUTDATED_IN_0_2 = 1.0, 60.0
+OUTDATED = 1.0  # seconds for which a client writes under a cached definition
 
 
 def seal(connection: Connection, definition: Definition) -> bool:
@@ -34,16 +33,14 @@ def seal(connection: Connection, definition: Definition) -> bool:
         return _seal(connection, definition, "_id")
 
 
-def seal_until_quiet(connection: Connection, definition: Definition, is_in_use: bool) -> None:
-    """Seal what outdated clients write until they have read a definition that is not yet enforced.
+def seal_outdated(connection: Connection, definition: Definition, is_in_use: bool) -> None:
+    """Seal what clients write until they have read a definition that is not yet enforced.
 
     `is_in_use` is whether the collection was written since the previous change.
     """
-    deadline = time.monotonic() + OUTDATED_IN_0_2
-    if is_in_use:
+    if is_in_use or seal(connection, definition):
         time.sleep(OUTDATED)
-    while seal(connection, definition) and time.monotonic() < deadline:
-        time.sleep(OUTDATED)
+        seal(connection, definition)
 
 
 def seal_all(connection: Connection, definition: Definition) -> None:

@@ -26,7 +26,7 @@ from velocity.py.api.queue.store import JobStore, plain_ops
 from velocity.py.external import writes
 from velocity.py.mongodb.client import transactions
 from velocity.py.mongodb.layout import Stored
-from velocity.py.mongodb.queue.survey import BLOCKS_RETRIES, Survey
+from velocity.py.mongodb.queue.survey import Survey
 from velocity.py.mongodb.queue.table import KEY_ORDER, UNFINISHED, JobTable
 from velocity.py.mongodb.reads.source import Source
 from velocity.py.mongodb.writes import commit
@@ -40,7 +40,6 @@ class Keys:
     def __init__(self, store: JobStore, table: JobTable) -> None:
         self._store, self._table = store, table
         self._may_index = True
-        self._blocks_retries = False
 
     def prepare(self, rules: Survey) -> None:
         """Build the index that a stored limit needs."""
@@ -51,15 +50,6 @@ class Keys:
         except PermissionDeniedError, ReadOnlyError:
             self._may_index = False
         self._table.refresh()
-
-    def follow(self, rules: Survey) -> None:
-        self._blocks_retries = rules.blocks_retries
-
-    def announce_worker(self, rules: Survey) -> None:
-        """Let all clients block jobs that have attempts. A worker of 0.3.0 never unblocks those."""
-        if "key_limit" in rules.settings and not self._blocks_retries:
-            self._table.jobs.update(SETTINGS, {"$set": {BLOCKS_RETRIES: True}})
-            self._blocks_retries = True
 
     def advance(self, key: str, limit: int) -> bool:
         """Return whether a job has changed. After an error, the key is left to the sweep."""
@@ -119,12 +109,8 @@ class Keys:
         """Return the jobs that occupy no slot, in the order of their turns."""
         if not self._table.has_slots:
             return sorted((job for job in jobs if not job["attempts"]), key=_strict_place)
-        waiting = (job for job in jobs if not self._occupies_slot(job))
+        waiting = (job for job in jobs if job["state"] != "held")
         return sorted(waiting, key=_place_by_time if limit > 1 else _strict_place)
-
-    def _occupies_slot(self, job: Stored) -> bool:
-        is_retry = job["attempts"] > 0 and job["due"] != BLOCKED
-        return bool(job["state"] == "held" or (is_retry and not self._blocks_retries))
 
     def _changes(self, jobs: Sequence[Stored], limit: int) -> list[Write]:
         """Of the jobs in line, only the first is unblocked, and only if a slot is free."""

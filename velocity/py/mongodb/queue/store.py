@@ -133,8 +133,6 @@ class MongoJobStore(RuledJobStore):
     def _take(self, request: ClaimRequest) -> Taken:
         topics, lease, max_attempts = request.topics, request.lease, request.max_attempts
         began, stored = time.monotonic(), self.upkeep.run_if_due(lease).settings
-        if request.limit:
-            self.keys.announce_worker(self.upkeep.survey)
         if self._is_schedule_due():
             enqueue_due(self)
         if lease == UNSET:

@@ -13,7 +13,6 @@ from velocity.py.mongodb.queue.table import SURVEYED, JobTable, document
 
 LIFETIME = 1.0  # seconds for which a client relies on the rules, so a change of them waits
 TIMERS_MAX = 64  # leases and schedules in one survey
-BLOCKS_RETRIES = "blocks_retries"  # a field of the settings document
 JOB_FIELDS = [*DUE_FIELDS, "claims", "key", "next.key"]  # for any change of a held job
 
 
@@ -24,7 +23,6 @@ class Survey:
     has_rules: bool = False  # otherwise the server rejects our writes once the queue has any
     settings: dict[str, int] = field(default_factory=dict)
     paused: set[str | None] = field(default_factory=set)  # None stands for the whole queue
-    blocks_retries: bool = False  # whether a job with attempts may wait for its turn
     swept: str = ""  # the key after which the sweep continues
     ended: list[Document] = field(default_factory=list)  # held jobs whose leases have ended
     leases: list[Document] = field(default_factory=list)  # lease documents that have, of a copy
@@ -45,7 +43,7 @@ def read(table: JobTable, now: int, skipped: Sequence[str], seconds: float = LIF
     survey, limit = Survey(time.monotonic(), seconds, table.has_rules), TIMERS_MAX
     soon = {"$not": {"$gt": now + int(seconds * SECOND)}}
     query = {**SURVEYED, "due": soon, "_id": {"$nin": skipped}}
-    fields = [*JOB_FIELDS, *NAMES, BLOCKS_RETRIES, "topic", "job"]
+    fields = [*JOB_FIELDS, *NAMES, "topic", "job"]
     while len(found := table.find("queue_survey", query, {"due": 1}, limit, fields)) == limit:
         if "due" in found[-1]:
             survey.lease_due = found[-1]["due"]
@@ -55,7 +53,6 @@ def read(table: JobTable, now: int, skipped: Sequence[str], seconds: float = LIF
         each, state = document(stored), stored["state"]
         if state == "settings":
             survey.settings, survey.swept = settings_in(each), stored["_v"].get("k", "")
-            survey.blocks_retries = BLOCKS_RETRIES in stored
         elif state == "paused":
             survey.paused.add(each.get("topic"))
         elif state == "schedule":

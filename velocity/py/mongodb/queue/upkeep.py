@@ -38,7 +38,6 @@ class Upkeep:
         """Return a survey with the current rules."""
         if not self._latest.is_current:
             self._latest = survey.read(self._table, self._store.time(), [])
-            self._store.keys.follow(self._latest)
         return self._latest
 
     def expect(self, lease_due: int) -> None:
@@ -63,7 +62,6 @@ class Upkeep:
         now = self._store.time()
         self._blocked = {id: until for id, until in self._blocked.copy().items() if until > now}
         self._latest = found = survey.read(self._table, now, list(self._blocked), seconds)
-        self._store.keys.follow(found)
         for lease in found.leases:
             self._dissolve(lease)
         self.recover(found.ended)

@@ -3,7 +3,7 @@
 A key is the values of a filter's equalities, and its shape is their paths. A commit locks the keys
 that it has searched for, and those of the documents that it writes, for each shape in use. It must
 also conflict with every commit that locks the whole collection, which increments `locks` in the
-catalog entry. Earlier releases do nothing else.
+catalog entry.
 
 One unique index of the catalog, on (collection, slot, locks), provides both. The entry lists the
 slots below SLOTS, so an increment writes an index entry for each. A commit with keys inserts and
