@@ -1,7 +1,5 @@
 """The interfaces for writing a storage backend. See docs/guides/storage-backends.md."""
 
-import sys as _sys
-
 from velocity._core.engine import make_documents
 from velocity.py.api.backend import (
     Admin,
@@ -19,9 +17,6 @@ from velocity.py.external.backend import StorageAdmin, StorageBackend
 from velocity.py.external.handle import StorageCollection
 from velocity.py.external.primitives import CatalogEntry, Change, Record
 from velocity.py.records.index_info import IndexDefinition
-
-# A backend may have stored pickled records, which name their module in release 0.2.0.
-_sys.modules["velocity.py.backends.storage.primitives"] = _sys.modules[Record.__module__]
 
 __all__ = [
     "METHODS",

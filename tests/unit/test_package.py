@@ -25,15 +25,12 @@ def test_every_error_is_exported_and_in_the_docs():
         assert f"`{kind.__name__}`" in text
 
 
-@pytest.mark.parametrize("name", ["CatalogEntry", "Change", "Record"])
-def test_a_storage_backend_can_load_its_pickles_of_an_earlier_release(name):
-    kind = getattr(velocity.backend, name)
-    assert pickle.loads(f"cvelocity.py.backends.storage.primitives\n{name}\n.".encode()) is kind
-
-
 @pytest.mark.parametrize(
     "module, name",
     [
+        ("backends.storage.primitives", "CatalogEntry"),
+        ("backends.storage.primitives", "Change"),
+        ("backends.storage.primitives", "Record"),
         ("storage.primitives", "CatalogEntry"),
         ("storage.primitives", "Change"),
         ("storage.primitives", "Record"),
@@ -46,6 +43,13 @@ def test_a_new_process_loads_the_pickles_of_a_class_that_has_moved(module, name)
     pickled = f"cvelocity.py.{module}\n{name}\n.".encode()
     program = f"import pickle; assert pickle.loads({pickled!r}).__name__ == {name!r}"
     subprocess.run([sys.executable, "-c", program], check=True, timeout=60)
+
+
+def test_a_scheduler_finds_a_function_by_its_former_path():
+    util = pytest.importorskip("apscheduler.util")
+    assert util.ref_to_obj("velocity.py.copying.copy:copy") is velocity.copy
+    with pytest.raises(LookupError):
+        util.ref_to_obj("velocity.py.copying.copy:move")
 
 
 def test_a_field_type_has_the_same_pickled_name_in_every_release():

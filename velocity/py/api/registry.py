@@ -4,8 +4,11 @@ They import `api`, so it can import them only on first use, and import-linter do
 No other module of `api` names a higher layer.
 """
 
+from functools import partial
 from importlib import import_module
 from typing import Any
+
+from velocity.py import moved_object
 
 # Backends
 EMBEDDED_BACKEND = "velocity.py.embedded.backend:EmbeddedBackend"
@@ -34,8 +37,4 @@ def load(name: str) -> Any:
     return getattr(import_module(module), attribute)
 
 
-def __getattr__(name: str) -> Any:
-    """Resolve the class that pickles of releases up to 0.3.0 expect in this module."""
-    if name != "ConnectOptions":
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    return load("velocity.py.api.schemes:ConnectOptions")
+__getattr__ = partial(moved_object, __name__)
