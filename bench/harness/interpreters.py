@@ -8,7 +8,6 @@ import pickle
 import subprocess
 import sys
 from collections.abc import Callable
-from importlib.metadata import distributions
 from typing import Any
 
 from bench.harness.command import ROOT
@@ -34,6 +33,8 @@ def search_path(package: str | None) -> list[str]:
 
 def version_of(package: str) -> str | None:
     """Return None if the package is not installed."""
+    from importlib.metadata import distributions  # it would add to the memory of each child
+
     found = distributions(name=package, path=search_path(package))
     return next((each.version for each in found), None)
 

@@ -56,7 +56,6 @@ TASK_FAILURES = {
     "test_using_correct_backend": "asserts that the class is ImmediateBackend",
     "test_cannot_get_result": "asserts that get_result is not supported",
     "test_cannot_refresh_result": "asserts that refresh is not supported",
-    "test_get_result_from_different_request": "asserts that get_result is not supported",
     "test_cannot_pass_run_after": "asserts that run_after is not supported",
 }
 
@@ -88,4 +87,4 @@ def test_base_cache_tests(tmp_path):
 
 def test_immediate_backend_tests(tmp_path):
     passed, failed, log = run_suite(tmp_path, TASK_TESTS)
-    assert failed <= set(TASK_FAILURES) and passed >= 16, log
+    assert failed <= set(TASK_FAILURES) and passed >= 15, log

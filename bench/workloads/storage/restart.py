@@ -31,7 +31,6 @@ from bench.harness.page_cache import read_all
 from bench.harness.rounds import Rounds, for_each
 from bench.harness.sizes import disk_bytes, private_bytes
 from bench.harness.tables import VELOCITY, counted, latency_cell, table
-from bench.peers.registry import UNAVAILABLE
 from bench.peers.sqlite import connect
 
 CACHE_MB = 64
@@ -339,6 +338,8 @@ def measure(
     stores: Container[str], count: int, rounds: int, seconds: float, parent: Path | None
 ) -> dict[str, Rounds]:
     """Measure those of the *stores* that are installed. VelocityDB runs in two storage modes."""
+    from bench.peers.registry import UNAVAILABLE  # its imports would add to the children's memory
+
     names = [name for name in STORES if name not in PEER_MODULES and VELOCITY in stores]
     names += [name for name in PEER_MODULES if name in stores and name not in UNAVAILABLE]
     results: dict[str, Rounds] = {}
