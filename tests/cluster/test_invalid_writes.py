@@ -71,12 +71,9 @@ VALID = {
     "load": [[]],
     "expire": [],
     "queue_put": [JOBS, 0, 0, 0],
-    "queue_claim": [[], 1, 10**12, 5, 7, False],
-    "queue_change": ["a", 7, {"state": "ready"}, 0, 0],
     "queue_take": [[], 1, 10**12, 5, 7, False, "worker", True],
     "queue_apply": [1, [["a", 7, {"error": "no"}]], -1, 10**9],
     "queue_enable": ["key", True],
-    "queue_renew": ["a", 7, 10**12],
 }
 WRITES = [each for each in METHODS.values() if each.access is Access.WRITE and each.wire]
 

@@ -11,8 +11,6 @@ from velocity.py.client.remote import RemoteCollection
 from velocity.py.embedded import filtered_writes
 from velocity.py.embedded.backend import EmbeddedBackend
 from velocity.py.embedded.collection import EmbeddedCollection
-from velocity.py.server import welcome
-from velocity.py.wire.features import FIRST_MATCH
 
 ALL = {"n": {"$gte": 0}}
 
@@ -98,15 +96,6 @@ def test_so_does_a_typed_claim_of_a_client(db, claim, monkeypatch):
             items = client.collection("c", Item)
             assert claim(items, {**ALL, "done": 1}).n == 0
             assert claim(items, {**ALL, "done": 1}) is None
-
-
-def test_a_typed_claim_works_with_an_earlier_server(db, monkeypatch):
-    monkeypatch.setattr(welcome, "OFFERED", tuple({*welcome.OFFERED} - {FIRST_MATCH}))
-    with velocity.serve(db, "127.0.0.1:0") as server:
-        with velocity.connect(*server.addresses, timeout=DEADLINE) as client:
-            items = client.collection("c", Item)
-            assert items.find_one_and_delete({"n": 3}) == Item(3, 0)
-            assert items.find_one_and_delete({"n": 3}) is None
 
 
 def test_the_count_is_not_zero_while_some_document_always_matches(db, monkeypatch):

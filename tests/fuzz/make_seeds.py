@@ -156,13 +156,10 @@ def seed_queues():
     fields = {"topic": "é", "priority": -1, "body": [1.5, {"new": "x" * 300}]}
     calls = {
         "put": [[["b", fields], ["é", fields]], 10**9, 0, 10**10],
-        "claim": [["default", "é"], 2, 10**9, 5, 2**62, False],
-        "change": ["a", 7, {"state": "done", "result": fields}, 0, 10**9],
         "take": [["default"], 2, -1, -1, 2**62, False, "host:1", True],
         "apply": [1, [["a", 7, {"error": fields}], ["é", 7, None]], -1, 10**9],
         "apply-renewals": [6, [["a", 7, 10**9], ["é", 7, 1]], 0, 0],
         "apply-unclaim": [7, [["a", 7, None]], 0, 0],
-        "renew": ["a", 7, 10**9],
         "wait": [[], 10**9],
         "time": [],
     }

@@ -15,14 +15,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     queue_request r = {0};
     value_parts topic;
     if (!queue_request_read(data, size, &r)) return 0;
-    CHECK(r.event.kind <= EVENT_CHANGE && r.claim.claim.worker.size <= WORKER_SIZE_MAX);
+    CHECK(r.event.kind < EVENT_CHANGE && r.claim.claim.worker.size <= WORKER_SIZE_MAX);
     check_duration(r.event.ttl);
     check_duration(r.duration);
     while (topics_next(&r.claim.topics, &topic)) {
         CHECK(topic.kind == KIND_STRING && utf8_valid(topic.data, topic.size));
         CHECK(topic.data > data && topic.data + topic.size <= data + size);
     }
-    for (job_target job; r.jobs.left && queue_job_read(queue_jobs_verb(&r), &r.jobs, &job);)
+    for (job_target job; r.jobs.left && queue_job_read(r.event.kind, &r.jobs, &job);)
         check_job(job, data, size);
     return 0;
 }

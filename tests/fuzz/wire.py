@@ -109,7 +109,7 @@ def queue(data):
         jobs = db.queue("jobs")
         jobs.put_many(range(3))
         jobs._state.store.put([["a", {"topic": "t", "priority": 0, "body": 0}]], 0, 0, 0)
-        assert jobs._state.store.claim(ClaimRequest(["t"], 1, 10**12, 0, 7))
+        assert jobs._state.store.take(ClaimRequest(["t"], 1, 10**12, 0, 7, False, "w")).jobs
         with velocity.serve(db, "127.0.0.1:0") as server, Raw(server.addresses[0]) as raw:
             raw.greet()
             raw.send(3, CALL, data)

@@ -10,11 +10,10 @@ from velocity.py.client.queue import RemoteJobStore
 from velocity.py.rpc.backend import RpcCollection
 
 
-@pytest.mark.parametrize("has_rules", [False, True])
-def test_a_commit_reads_its_jobs_together_or_not_at_all(monkeypatch, has_rules):
+@pytest.mark.parametrize("in_client", [False, True])
+def test_a_commit_reads_its_jobs_together_or_not_at_all(monkeypatch, in_client):
     """Reading them one by one can take longer than the time between renewals, which restart it."""
-    if not has_rules:
-        monkeypatch.setattr("velocity.py.server.welcome.QUEUE_RULES", "unknown")
+    monkeypatch.setattr(RemoteJobStore, "commits_in_client", in_client)
     with (
         velocity.open() as owner,
         velocity.serve(owner, "127.0.0.1:0") as server,
@@ -29,6 +28,6 @@ def test_a_commit_reads_its_jobs_together_or_not_at_all(monkeypatch, has_rules):
         with cProfile.Profile() as profile:
             tx.commit()
         calls = {each.code: each.callcount for each in profile.getstats()}
-        assert calls.get(RemoteJobStore.time.__code__, 0) == (0 if has_rules else 2)
+        assert calls.get(RemoteJobStore.time.__code__, 0) == (2 if in_client else 0)
         assert RpcCollection.get.__code__ not in calls
         assert [len(queue.jobs) for queue in queues] == [0, 0]

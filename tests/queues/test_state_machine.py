@@ -44,7 +44,7 @@ def history(db, seed):
                 job = [str(rng.randrange(40)), fields]
                 results.append(store.put([job], rng.randrange(2) * SECOND, 0, 0, choice < 0.1))
             elif choice < 0.6 or len(claims) < 4:
-                results.append(store.take(ClaimRequest([], 2, UNSET, UNSET, token, worker="w")))
+                results.append(store.take(ClaimRequest([], 2, UNSET, UNSET, token, False, "w")))
                 claims += [[job.id, token] for job in results[-1].jobs]
             else:
                 event, job = rng.randint(0, events.REVIVE), [*rng.choice(claims[-3:]), None]

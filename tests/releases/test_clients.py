@@ -1,4 +1,4 @@
-"""A server accepts the recorded requests of earlier clients, and responds as they expect."""
+"""A server accepts the recorded requests of a released client, and responds as it expects."""
 
 import signal
 from urllib.parse import urlsplit

@@ -15,7 +15,7 @@ from support.same import same
 from support.serving import Raw
 from support.waiting import DEADLINE, eventually
 from velocity._core.engine import RemoteNames
-from velocity.py.server import guard, welcome
+from velocity.py.server import guard
 from velocity.py.wire.frames import APPLY, ERROR
 
 INC = {"$inc": {"a.n": 1}}
@@ -76,15 +76,6 @@ def test_results_and_errors_are_those_of_the_general_path(server, calls):
             assert same(ours["d"].to_dict(), theirs["d"].to_dict())
             assert (ours["d"].expires is None) == (theirs["d"].expires is None)
     assert 150 < on_fast_path < 300
-
-
-def test_a_server_without_the_feature_gets_a_call(server, calls, monkeypatch):
-    monkeypatch.setattr(welcome, "OFFERED", ())
-    with velocity.open() as db, velocity.serve(db, "127.0.0.1:0") as older:
-        db.create_collection("c").put("d", {})
-        with velocity.connect(*older.addresses, timeout=DEADLINE) as remote:
-            assert [remote["c"].update("d", INC) for _ in range(2)] == [2, 3]
-    assert sum(b"$inc" in payload for payload in calls) == 2
 
 
 def program(*edits):

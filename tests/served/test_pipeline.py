@@ -26,7 +26,7 @@ def ends():
     ours, theirs = socket.socketpair()
     with ours, theirs:
         connection = Connection(ours, "peer", int)
-        connection.establish(ServerInfo(final_notice=True), DEADLINE)
+        connection.establish(ServerInfo(), DEADLINE)
         yield connection, theirs
 
 
@@ -90,12 +90,9 @@ def test_a_multiplexed_connection(ends, drive, frames, expected):
 
 
 @pytest.mark.parametrize(
-    ("final_notice", "notice", "expected"),
-    [(True, NOTICE, SAFE), (False, NOTICE, LOST), (True, framed(0, ERROR, b""), LOST)],
-    ids=["final", "older server", "other error"],
+    ("notice", "expected"), [(NOTICE, SAFE), (framed(0, ERROR, b""), LOST)], ids=["stop", "other"]
 )
-def test_a_notice_on_a_pipelined_connection(ends, final_notice, notice, expected):
-    ends[0].server_info = ServerInfo(final_notice=final_notice)
+def test_a_notice_on_a_pipelined_connection(ends, notice, expected):
     assert on_a_loop(*ends, SECOND + notice, Sharing.PIPELINED) == [expected, b"2"]
 
 

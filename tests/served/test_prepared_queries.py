@@ -21,7 +21,6 @@ from velocity import (
     UniqueError,
     aio,
 )
-from velocity.py.server import welcome as server_module
 
 pytestmark = pytest.mark.unsampled
 
@@ -264,15 +263,6 @@ def test_timeouts_apply_to_prepared_statements(address):
         with pytest.raises(QueryTimeoutError):
             jobs.find_one_and_update(QUEUE, RUNNING, "priority")
         assert db["jobs"].count(QUEUE) == 48
-
-
-def test_a_client_sends_no_call_to_the_mailbox_of_an_earlier_release(tmp_path, monkeypatch):
-    welcome = server_module.welcome
-    monkeypatch.setattr(server_module, "welcome", lambda db, features, **more: welcome(db, **more))
-    with velocity.open() as db, serving(db, f"unix:{tmp_path}/s") as served:
-        fill_queue(db, 50)
-        assert served.client["jobs"].count(QUEUE) == 50
-        assert [each.mailbox for each in served.client._backend.pool._idle] == [None]
 
 
 def test_threads_claim_each_job_once_while_indexes_change(address):

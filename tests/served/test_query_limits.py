@@ -12,8 +12,7 @@ from support.serving import Raw
 from support.slow_queries import ENDLESS, ENDLESS_FILTER, ENDLESS_PIPELINE, is_evaluating
 from support.waiting import DEADLINE, eventually
 from velocity import ConfigError, MemoryLimitError, QueryTimeoutError
-from velocity.py.client.fast_path import result_of
-from velocity.py.server import limits, welcome
+from velocity.py.server import limits
 from velocity.py.wire.frames import CALL, ERROR
 from velocity.py.wire.handshake import STOP_NOTICE
 from velocity.py.wire.values import encoded
@@ -94,24 +93,6 @@ def test_the_default_timeout_applies_unless_a_call_has_its_own(node):
             assert remote.put_many([("new", {"n": 9})], consistency="local") == 1
             assert db.config.query_timeout == 1e-9
         assert items.count({"n": {"$gte": 0}}) == 4  # the owner's calls have no default
-
-
-def test_the_earliest_clients_get_no_new_settings():
-    with serving(query_timeout=1, query_memory="1GiB") as (address, _, _), Raw(address) as raw:
-        raw.greet()
-        raw.send(1, CALL, encoded({"method": "_config"}))
-        settings = result_of(raw.channel.receive())
-        assert "storage_mode" in settings
-        assert not settings.keys() & {"query_timeout", "query_memory"}
-
-
-def test_an_earlier_server_gets_no_timeout(monkeypatch):
-    monkeypatch.setattr(welcome, "OFFERED", ())
-    with serving() as (address, _, _), velocity.connect(address, timeout=DEADLINE) as db:
-        with pytest.raises(ConfigError, match="does not support the timeout argument"):
-            db["items"].count({"n": 1}, timeout=DEADLINE)
-        assert db["items"].count({"n": 1}) == 1
-        assert db.config.query_timeout is None
 
 
 @pytest.fixture(scope="module")

@@ -18,7 +18,6 @@ from support.waiting import DEADLINE, eventually, join
 from velocity._core.engine import ConnectionState
 from velocity.py.client.connection import Connection, RequestFailed
 from velocity.py.client.retry import Failure
-from velocity.py.client.server_info import ServerInfo
 from velocity.py.rpc.backups import BackupStream
 from velocity.py.wire.frames import CALL, ERROR, RESULT, framed
 from velocity.py.wire.handshake import STOP_NOTICE
@@ -153,10 +152,9 @@ def connection_that_receives():
     None is the first request's id.
     """
 
-    def make(*frames, **about):
+    def make(*frames):
         ours, theirs = map(sockets.enter_context, socket.socketpair())
         connection = Connection(ours, "peer", int)
-        connection.server_info = ServerInfo(**about)
         first = ConnectionState().next_request()
         for request, kind, payload in frames:
             theirs.sendall(framed(first if request is None else request, kind, payload))
@@ -180,19 +178,11 @@ def test_a_reply_with_another_id_is_never_returned(connection_that_receives):
     assert failed.error().outcome == "unknown" and "reply to request 77" in str(failed.error())
 
 
-def test_the_notice_of_an_older_server_proves_nothing(connection_that_receives):
-    notice = (0, ERROR, STOP_NOTICE)
-    connection = connection_that_receives(notice, (None, RESULT, b"done"))
-    assert connection.request(CALL, b"").payload == b"done"
-    connection = connection_that_receives(notice)
-    assert failure_on(connection).failure is Failure.DISCONNECTED
-
-
 @pytest.mark.parametrize("request_id", [0, None])
 def test_a_request_that_a_stopping_server_rejects_may_be_resent(
     connection_that_receives, request_id
 ):
-    connection = connection_that_receives((request_id, ERROR, STOP_NOTICE), final_notice=True)
+    connection = connection_that_receives((request_id, ERROR, STOP_NOTICE))
     assert failure_on(connection).failure is Failure.NOT_EXECUTED
 
 

@@ -5,7 +5,7 @@ from itertools import product
 import pytest
 
 from velocity.py.client.retry import Action, Failure, RetryPolicy, Sharing, notice_is_proof
-from velocity.py.client.server_info import server_info_of
+from velocity.py.client.server_info import ServerInfo
 
 TIMEOUT = 10
 # "late" is a failure more than the timeout after the first lost connection. * is any value.
@@ -64,23 +64,21 @@ def test_all_failovers_share_one_timeout(start, end):
 
 
 def test_the_notices_that_are_a_proof():
-    cases = product(Sharing, [False, True], [False, True])
+    cases = product(Sharing, [False, True])
     assert [case for case in cases if notice_is_proof(*case)] == [
-        (Sharing.EXCLUSIVE, True, False),
-        (Sharing.EXCLUSIVE, True, True),
-        (Sharing.PIPELINED, True, True),
+        (Sharing.EXCLUSIVE, False),
+        (Sharing.EXCLUSIVE, True),
+        (Sharing.PIPELINED, True),
     ]
 
 
 @pytest.mark.parametrize(
     ("fields", "pipelines_writes"),
     [
-        ({"mailboxes": True}, False),  # 0.1.0
-        ({"final_notice": True}, False),  # 0.2.0 with TLS
-        ({"final_notice": True, "mailboxes": False}, True),
-        ({"final_notice": True, "mailboxes": True, "place": 0, "turn": 0}, False),
+        ({}, False),
+        ({"mailboxes": True}, True),
+        ({"mailboxes": True, "mark": (0, 0)}, False),
     ],
 )
 def test_writes_are_pipelined_only_where_no_proof_is_lost(fields, pipelines_writes):
-    welcome = {"instance": b"", "calls_only": False, "storage_mode": "hybrid", **fields}
-    assert server_info_of(welcome).pipelines_writes is pipelines_writes
+    assert ServerInfo(**fields).pipelines_writes is pipelines_writes

@@ -7,14 +7,10 @@ import signal
 import pytest
 
 import velocity
-from support.models.serializability import World
 from support.processes.owner import Owner
 from support.threads import repeating
 from support.waiting import DEADLINE
 from velocity.py.api.transactions import revalidation
-from velocity.py.rpc.session import HANDLERS
-from velocity.py.server import welcome
-from velocity.py.wire.features import REVALIDATION
 
 
 def searching(db):
@@ -27,15 +23,6 @@ def searching(db):
 
 def fill(db):
     db.create_collection("c").put_many((f"d{n}", {"n": n}) for n in range(8))
-
-
-def test_the_client_repeats_its_searches_for_an_earlier_server(monkeypatch):
-    monkeypatch.setattr(welcome, "OFFERED", tuple({*welcome.OFFERED} - {REVALIDATION}))
-    monkeypatch.delitem(HANDLERS, "revalidate")
-    with velocity.open() as db, velocity.serve(db, "127.0.0.1:0") as server:
-        with velocity.connect(*server.addresses, timeout=DEADLINE) as client:
-            outcomes = World(client, 3).run(400)
-    assert outcomes["conflict"] and outcomes["beside writes"]
 
 
 def test_every_commit_succeeds_beside_a_constant_writer(monkeypatch):

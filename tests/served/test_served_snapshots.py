@@ -19,9 +19,7 @@ from support.threads import repeating
 from support.waiting import DEADLINE, eventually, run_async
 from velocity import DatabaseClosedError, PermissionDeniedError, UnavailableError
 from velocity.py.rpc import snapshots
-from velocity.py.server import welcome
 from velocity.py.tools.cli import main
-from velocity.py.wire.features import OFFERED, SNAPSHOTS
 
 
 @pytest.fixture
@@ -104,15 +102,6 @@ def test_the_server_has_a_limit(client, monkeypatch):
     monkeypatch.setattr(snapshots, "SNAPSHOTS_MAX", 1)
     with client.snapshot(), pytest.raises(UnavailableError, match="the server has"):
         client.snapshot()
-
-
-def test_a_server_without_the_feature_has_no_state_to_export(owner, address, monkeypatch):
-    monkeypatch.setattr(welcome, "OFFERED", tuple(set(OFFERED) - {SNAPSHOTS}))
-    with velocity.connect(address, timeout=DEADLINE) as client:
-        with pytest.raises(velocity.ConfigError, match="Upgrade the server"):
-            client.snapshot()
-        with pytest.raises(velocity.ConfigError, match="Upgrade the server"):
-            exported(client["accounts"])
 
 
 def test_each_read_requires_the_current_role(address):

@@ -4,7 +4,7 @@ from velocity.py.wire.handshake import STOP_NOTICE
 from velocity.py.wire.values import decoded
 
 
-def test_the_stop_notice_is_that_of_the_first_release():
+def test_the_stop_notice_has_its_released_bytes():
     assert decoded(STOP_NOTICE) == {
         "type": "UnavailableError",
         "args": ["the server stops: connect again, or to another"],

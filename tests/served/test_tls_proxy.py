@@ -15,9 +15,6 @@ from support.serving import Raw
 from support.threads import running
 from support.waiting import DEADLINE, receive, run_async
 from velocity.py.config.tls import endpoint_of
-from velocity.py.wire.features import MAILBOX_CALLS, features_of
-from velocity.py.wire.frames import HELLO
-from velocity.py.wire.handshake import hello, read_welcome
 
 
 @pytest.fixture
@@ -85,14 +82,3 @@ def test_the_connection_has_no_descriptor(proxy, tls):
     with velocity.connect(proxy, tls=tls, timeout=DEADLINE) as db:
         with closing(db._backend.pool.take()) as connection:
             assert not hasattr(connection.socket, "fileno")
-
-
-def test_the_server_omits_the_feature_that_makes_earlier_clients_bypass_tls(target):
-    with Raw(target) as raw:
-        raw.send(0, HELLO, hello(bytes(16)))
-        listed = read_welcome(*raw.channel.receive()[1:])["features"]
-    assert "mailbox_queries" not in listed and MAILBOX_CALLS in listed
-
-
-def test_the_mailbox_of_an_earlier_server_is_used_for_calls():
-    assert MAILBOX_CALLS in features_of({"features": ["mailbox_queries"]})

@@ -16,12 +16,14 @@ from support.random_transactions import compare
 from support.serving import Raw
 from support.waiting import DEADLINE, eventually
 from velocity import ConflictError, PermissionDeniedError
+from velocity._core.engine import raise_unmet
 from velocity.py.api import database
 from velocity.py.client import remote
 from velocity.py.client.fast_path import result_of
 from velocity.py.embedded import backend as embedded
 from velocity.py.server import guard
-from velocity.py.wire.frames import CALL
+from velocity.py.wire.errors import error_data
+from velocity.py.wire.frames import CALL, ERROR
 from velocity.py.wire.values import decoded, encoded
 
 pytestmark = pytest.mark.unsampled
@@ -97,7 +99,7 @@ def test_a_commit_requires_the_role_for_every_collection(serve, token):
     ops = [["put", [name, db[name]._number], "a", {}, None, None] for name in ("jobs", "reports")]
     with velocity.connect(address, token=token) as client:
         for order in (ops, ops[::-1]):
-            payload = encoded({"method": "_apply", "args": [order]})
+            payload = encoded({"method": "_apply", "unmet": True, "args": [order]})
             with pytest.raises(PermissionDeniedError):
                 result_of(client._backend.pool.exchange(CALL, payload, False))
     assert len(db["jobs"]) == len(db["reports"]) == 0
@@ -116,7 +118,13 @@ def test_mutated_requests_have_the_same_reply_as_from_python(serve, in_python):
     def outcome(raw, payload):
         raw.send(7, CALL, payload)
         reply = raw.channel.receive()
-        return reply.kind, decoded(reply.payload)
+        body = decoded(reply.payload)
+        if isinstance(unmet := body.get("value"), dict):  # which Python sends as an error
+            _, (name, _), id, *_ = decoded(payload)["args"][0][unmet["failed"]]
+            with pytest.raises(velocity.VelocityError) as caught:
+                raise_unmet(name, id, unmet["unmet"])
+            return ERROR, error_data(caught.value)
+        return reply.kind, body
 
     rng, servers = random.Random(0), [serve(), serve(in_core=False)]
     [c] = {("c", db.create_collection("c")._number) for db, _ in servers}
@@ -125,7 +133,7 @@ def test_mutated_requests_have_the_same_reply_as_from_python(serve, in_python):
         ["put", list(c), "é", {"n": [1, {"s": "é"}], "f": 1.5}, 3600, None],
         ["delete", list(c), "a", None, None, None],
     ]
-    valid = encoded({"method": "_apply", "args": [ops]})
+    valid = encoded({"method": "_apply", "unmet": True, "args": [ops]})
     with Raw(servers[0][1]) as ours, Raw(servers[1][1]) as theirs:
         ours.greet(), theirs.greet()
         for at in range(len(valid)):
@@ -134,16 +142,6 @@ def test_mutated_requests_have_the_same_reply_as_from_python(serve, in_python):
                 assert outcome(ours, payload) == outcome(theirs, payload)
     assert list(servers[0][0]["c"].scan()) == list(servers[1][0]["c"].scan()) != []
     assert in_python.count(servers[0][0]) < in_python.count(servers[1][0])
-
-
-def test_a_conflict_is_an_error_for_a_client_without_the_feature(serve):
-    db, address = serve()
-    check = ["check", ["c", db.create_collection("c")._number], "a", None, None, 1]
-    with Raw(address) as raw:
-        raw.greet()
-        raw.send(7, CALL, encoded({"method": "_apply", "args": [[check]]}))
-        with pytest.raises(ConflictError):
-            result_of(raw.channel.receive())
 
 
 @pytest.fixture

@@ -10,7 +10,6 @@ from support.proxies import without_proxies
 from velocity import BatchOperation, ConfigError, NotFoundError, Schema
 from velocity.backend import METHODS, Access, Record, make_documents
 from velocity.py.api.handles import ProxyCollection
-from velocity.py.api.queue.records import ClaimRequest
 from velocity.py.external.pending import PENDING, metadata_of
 
 INC = {"$inc": {"n": 10}}
@@ -97,9 +96,6 @@ BY_HANDLE = {
     "queue_put": lambda s: s.queue.put("more"),
     "queue_take": lambda s: s.queue.claim(renew=False),
     "queue_apply": lambda s: s.job.done(),
-    "queue_claim": lambda s: s.queue._state.store.claim(ClaimRequest([], 1, LEASE, 0, 7)),
-    "queue_renew": lambda s: s.queue._state.store.renew("held", s.job._token, LEASE),
-    "queue_change": lambda s: s.queue._state.store.change("held", s.job._token, None, 0, 0),
     "queue_enable": lambda s: s.configure(),
     "queue cancel": lambda s: s.queue.cancel("ready"),
     "queue purge": lambda s: s.queue.purge(),

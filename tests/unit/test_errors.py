@@ -1,4 +1,4 @@
-"""The attributes of errors: in copies, on the wire, from older servers and in the manual."""
+"""The attributes of errors: in copies, on the wire and in the manual."""
 
 import copy
 import dataclasses
@@ -12,8 +12,7 @@ import pytest
 import velocity
 from velocity._core import errors
 from velocity.py.tools.cli.common.running import REMEDIES
-from velocity.py.wire import legacy
-from velocity.py.wire.errors import OUTCOME_TEXT, error_data, error_of
+from velocity.py.wire.errors import error_data, error_of
 from velocity.py.wire.handshake import STOP_NOTICE, shutting_down
 from velocity.py.wire.values import decoded, encoded
 
@@ -40,7 +39,7 @@ def test_the_manual_has_a_cause_and_a_remedy_for_exactly_the_codes_in_use():
     found = (assignment.search(line) for _, line in source_lines() if "code" in line)
     used = {code for each in found if each for code in each.groups() if code}
     assert sorted(code for code, _ in rows) == sorted(used)
-    assert {*REMEDIES, *legacy._CODES} <= used
+    assert REMEDIES.keys() <= used
     assert {(each.code, each.__name__) for each in CLASSES} <= set(rows)
 
 
@@ -108,28 +107,3 @@ def test_an_unknown_attribute_is_rejected():
 def test_a_cancelled_call_is_answered_with_the_stop_notice():
     assert encoded(error_data(shutting_down())) == STOP_NOTICE
     assert error_of(decoded(STOP_NOTICE)).code == "shutting_down"
-
-
-@pytest.mark.parametrize(
-    ("text", "expected"),
-    [
-        ("this server knows no call 'load': it may be older", {"code": "unsupported_method"}),
-        ("the server does not support the method 'load'. Upgrade", {"code": "unsupported_method"}),
-        ("this database is not part of a cluster. To run it", {"code": "not_a_cluster"}),
-        ("$set '_id': a document's id cannot be changed: 'a' to 'b'", {"code": "id_mismatch"}),
-        ("$set '_id': a document's id cannot be changed (from 'a'", {"code": "id_mismatch"}),
-        ("$set '_id': a document's id cannot be changed", {"code": "error"}),  # not even by upserts
-        ("operation 3: collection 'a' has no document 'b'", {"position": 3}),
-        ("no leader. The request had no effect", {"effect": OUTCOME_TEXT["not-applied"]}),
-        ("collection 'a' does not exist. Create it with f()", {"remedy": "Create it with f()"}),
-        (
-            "collection 'a b' does not exist. Did you mean 'ab'? Otherwise, create it with f()",
-            {"code": "collection_not_found", "suggestions": ("ab",)},
-        ),
-        ("any\nother", {"code": "error", "remedy": None, "suggestions": (), "position": None}),
-    ],
-)
-def test_the_error_of_an_older_server(text, expected):
-    error = error_of({"type": "VelocityError", "args": [text], "attributes": {}})
-    assert {name: getattr(error, name) for name in expected} == expected
-    assert str(error) == text == str(error.amend())

@@ -8,8 +8,6 @@ import pytest
 
 PACKAGE = Path(__file__).parents[2] / "velocity"
 
-# The errors of older servers have no code.
-OLDER_SERVERS = "py/wire/legacy.py"
 # It replaces the random name of a hidden collection, whatever the wording around that name.
 HIDDEN_NAME = "py/embedded/migration.py"
 # The files that read the messages of a library, which has no code for the cause.
@@ -106,7 +104,7 @@ def parses_messages(source):
 def test_only_the_listed_files_parse_messages():
     paths = [path for path in PACKAGE.rglob("*.py") if parses_messages(path.read_text("utf-8"))]
     found = {path.relative_to(PACKAGE).as_posix() for path in paths}
-    assert found == {OLDER_SERVERS, HIDDEN_NAME, *FOREIGN}
+    assert found == {HIDDEN_NAME, *FOREIGN}
 
 
 @pytest.mark.parametrize(

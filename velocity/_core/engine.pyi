@@ -1410,9 +1410,6 @@ class RemoteNames:
         name: str,
         number: int,
         default: Default | None = None,
-        edits: bool = False,
-        renames: bool = False,
-        revisions: bool = False,
         *,
         native_types: bool = False,
     ) -> None: ...
@@ -1490,7 +1487,7 @@ ON_BURST: int
 class Roles:
     """A client's role on each collection, or on all for None."""
 
-    def __init__(self, roles: Mapping[str | None, int], has_types: bool) -> None: ...
+    def __init__(self, roles: Mapping[str | None, int]) -> None: ...
     def replace(self, roles: Mapping[str | None, int]) -> None:
         """Change the roles of all connections that have this object."""
 
@@ -1508,9 +1505,6 @@ class Request:
     seconds: float  # the duration of a slow query
     origin: str  # in a handshake: describes the client
     names: list[str] | None  # in a handshake: those of its certificate, or None without TLS
-    @property
-    def has_types(self) -> bool:
-        """Whether its client has announced support for native types."""
     def has_hung_up(self) -> bool:
         """Poll its socket. After a pause of the process, `connected` can be out of date."""
     def begin(self) -> None:
@@ -1653,10 +1647,6 @@ class QueueCalls:
     def apply(
         self, event: int, jobs: Sequence[Sequence[Any]], duration: int, backoff: int
     ) -> list[bool]: ...
-    def renew(self, id: str, token: int, lease: int) -> bool: ...
-    def change(
-        self, id: str, token: int, fields: Mapping[str, Any] | None, delay: int, ttl: int
-    ) -> bool: ...
     def claim_jobs(self, request: Sequence[Any]) -> list[Any] | None:
         """Execute a ClaimRequest as one that is not resent. Return the wire form of a Taken."""
 
@@ -1674,6 +1664,12 @@ class ReplicaQueue(QueueCalls):
         """Restore the thread's clock after that call, and return the last time that it used."""
     def may_have_large_jobs(self) -> bool:
         """Return False if it is certain that no held job has a lease document."""
+    def renew(self, id: str, token: int, lease: int) -> bool:
+        """Apply `_queue_renew`, which only old entries have."""
+    def change(
+        self, id: str, token: int, fields: Mapping[str, Any] | None, delay: int, ttl: int
+    ) -> bool:
+        """Apply `_queue_change`, likewise."""
     def may_unblock(self) -> bool:
         """Return False if it is certain that `unblock` would do nothing."""
     def unblock(self) -> None:
@@ -1719,14 +1715,12 @@ class Renewer:
         socket: tuple[Any, TLSFilter | None] | None = None,
         head: bytes = b"",
         timeout: float = 0,
-        batches: bool = False,
     ) -> list[list[Any]] | None:
         """Renew leases without the GIL: in a collection, or over a native socket with payloads
         that begin with `head`, waiting `timeout` seconds for each reply.
 
         Return None once the renewer is stopped. Otherwise return the id, token and length of each
-        lease that the caller must renew, followed by `finish`. The socket is then unusable. Without
-        `batches`, each call has one lease.
+        lease that the caller must renew, followed by `finish`. The socket is then unusable.
         """
     def give_up(self) -> tuple[list[tuple[str, int]], list[tuple[str, int]]]:
         """Mark the leases as lost, after `run`. Return the ids and tokens of those that were being

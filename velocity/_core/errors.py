@@ -61,7 +61,7 @@ class VelocityError(Exception):
         if self.position is not None:
             text = f"{self.position_noun} {self.position}: {text}"
         text += advice_text(self.suggestions, self.remedy)
-        # Pickle, copy and the clients of earlier releases rebuild the message from `args`.
+        # Pickle, copy and clients rebuild the message from `args`.
         self.args = (text,)
         if isinstance(error := self, OSError) and error.strerror:
             error.args, error.strerror = (error.errno, text), text
@@ -278,11 +278,6 @@ class PerformanceWarning(UserWarning):
 
 
 # The errors that several backends raise.
-
-
-def revisions_unsupported() -> ConfigError:
-    """Return the error for a server that cannot check an expected revision."""
-    return ConfigError("the server does not support expected_revision. Upgrade the server")
 
 
 def database_closed() -> DatabaseClosedError:

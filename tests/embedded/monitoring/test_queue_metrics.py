@@ -78,8 +78,7 @@ def test_an_unreadable_queue_leaves_the_other_metrics(fields):
     assert counts(found, "jobs") == COUNTS and found["velocity_documents",] == 6
 
 
-def test_a_server_without_the_queue_calls_keeps_its_other_metrics(monkeypatch):
-    """A server of an earlier release rejects the calls, as this one rejects an unknown name."""
+def test_a_server_that_rejects_the_queue_calls_keeps_its_other_metrics(monkeypatch):
     monkeypatch.setattr(remote, "call_fields", lambda *_: {"method": "of_a_later_release"})
     with (
         velocity.open() as db,

@@ -67,7 +67,6 @@ NOT_COMPARED = {
     "open_cursor": "is part of the protocol; cursor sends it",
     "read_cursor": "is part of the protocol; cursor sends it",
     "read_backup": "is part of the protocol; backup sends it",
-    "scan_bounds": "is part of the protocol; scan sends it",
     "scan_page": "is part of the protocol; scan sends it",
     "validate": "is part of the protocol; transaction sends it",
 }

@@ -24,8 +24,6 @@ VARYING = {
     "_cluster",
     "_queue_time",
 }
-# Listing the first makes TLS clients of 0.2.0 send plaintext. The second is only an optimization.
-OPTIONAL_FEATURES = {"mailbox_queries", "mailbox_calls"}
 WORDING = {"problem", "remedy", "suggestions"}  # attributes of an error that may change
 GENERIC_CODES = {"invalid_data", "invalid_query", "unique_violation"}  # may become more specific
 
@@ -55,7 +53,7 @@ def replay(address: tuple[str, int], recording: dict) -> bytes:
             if method == "_open_snapshot":
                 tokens[token_in(old)] = token_in(new)
                 new = new._replace(payload=new.payload.replace(token_in(new), token_in(old)))
-            assert_equivalent(*comparable(request, new, old, recording), recording["begun"], label)
+            assert_equivalent(*comparable(request, new, old), recording["begun"], label)
             if method == "_changes":
                 positions[repr(position_in(old))] = position_in(new)
     return backup
@@ -116,7 +114,7 @@ def assert_equivalent(new: Any, old: Any, start: int, path: str) -> None:
         assert new == old, path
 
 
-def comparable(request: Message, new: Message, old: Message, recording: dict) -> list:
+def comparable(request: Message, new: Message, old: Message) -> list:
     """Reduce the new and the old response to the parts on which the client depends."""
     if old.kind in (wire.READ, wire.APPLY):
         return [
@@ -126,14 +124,13 @@ def comparable(request: Message, new: Message, old: Message, recording: dict) ->
         return comparable_handshakes(new.payload, old.payload)
     if old.kind == wire.ERROR:
         return comparable_errors(new.body(), old.body())
-    return comparable_results(request.body(), new.body()["value"], old.body()["value"], recording)
+    return comparable_results(request.body(), new.body()["value"], old.body()["value"])
 
 
 def comparable_handshakes(*payloads: bytes) -> list:
     versions = [payload[:4] for payload in payloads]
     new, old = (Reader(payload[4:]).body() for payload in payloads)
-    assert set(old.get("features", ())) - OPTIONAL_FEATURES <= set(new.get("features", ()))
-    assert "instance" in new
+    assert set(old["features"]) <= set(new["features"]) and old.keys() <= new.keys()
     return [
         [version, body.get("calls_only"), body.get("storage_mode")]
         for version, body in zip(versions, (new, old))
@@ -150,15 +147,12 @@ def comparable_errors(new: dict, old: dict) -> list:
     ]
 
 
-def comparable_results(call: dict, new: Any, old: Any, recording: dict) -> list:
+def comparable_results(call: dict, new: Any, old: Any) -> list:
     method = call["method"]
-    ignores_unknown_fields = recording.get("tolerant")  # clients do since 0.2.0
     if method == "_config":
-        assert ignores_unknown_fields or new.keys() <= set(recording["settings"])
         names = old.keys() - {"data_dir", "cluster"}
         new, old = ({name: each.get(name) for name in names} for each in (new, old))
-    if ignores_unknown_fields:
-        new = known_fields(new, old)
+    new = known_fields(new, old)
     if method == "indexes":
         return [[masked(index, "memory") for index in each] for each in (new, old)]
     if method == "find":

@@ -269,7 +269,7 @@ def test_a_pending_definition_without_a_lease(db, items, remedy):
     left = pack_definition({PENDING: {"token": pending}})
     assert items.backend.commit([Change(items.number, b"", new_metadata=left)])
     items.put("new", {})
-    assert "release 0.2.0" in report(db)
+    assert "was abandoned, and slows writes" in report(db)
     remedy(db)
     assert report(db) == "ok"
 

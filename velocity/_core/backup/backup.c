@@ -39,8 +39,7 @@ static int compare_ids(const void *a, const void *b) {
  * backup: a drop has no sequence number, and restoring a copy of the directory can undo it. */
 static bool base_has(const vel_backup *b, uint32_t id) {
     const backup_base *base = b->base;
-    return base && (!base->collections || bsearch(&id, base->collections, base->collection_count,
-                                                  sizeof id, compare_ids));
+    return base && bsearch(&id, base->collections, base->collection_count, sizeof id, compare_ids);
 }
 
 /* Add a source, with a reference to its collection. Requires commit_lock. */

@@ -26,7 +26,7 @@
 typedef struct {
     uint8_t id[16];
     uint64_t sequence, address;   /* as in its backup_end */
-    const uint32_t *collections;  /* their ids, ascending; NULL: not sent (older clients) */
+    const uint32_t *collections;  /* their ids, ascending */
     size_t collection_count;
 } backup_base;
 

@@ -50,26 +50,24 @@ static bool reply_job(claiming *x, int64_t fence) {
     const found_job *job = &x->s.job;
     const vel_record *r = &job->record;
     vel_buffer *out = x->out;
-    bool has_key = x->claim.worker.size;
     uint64_t attempts = (uint64_t)job_int(&job->view, JOB_ATTEMPTS) + 1;
     out->size = x->size;
     if (!container_begin(out) || buffer_reserve(out, 1 + TEXT_HEAD_MAX + r->id_size)) return false;
-    out->data[out->size++] = 6 + has_key;
+    out->data[out->size++] = 7;
     out->size = (size_t)(text_write(out->data + out->size, r->id, r->id_size) - out->data);
     return reply_field(x, JOB_TOPIC) && reply_field(x, JOB_BODY) && reply_field(x, JOB_PRIORITY) &&
            reply_int(out, (int64_t)attempts) && reply_int(out, fence) &&
-           (!has_key || reply_field(x, JOB_KEY)) && container_end(true, x->size, out);
+           reply_field(x, JOB_KEY) && container_end(true, x->size, out);
 }
 
 /* Make a list of the jobs, which begin HEAD_MAX bytes after `at`. Nothing can fail. */
 static void reply_finish(claiming *x, size_t at, uint32_t count) {
     vel_buffer *out = x->out;
     size_t size = x->size - at - HEAD_MAX;
-    bool has_terms = x->o->claim.worker.size;
     out->size = at;
     (void)container_begin(out);
-    uint8_t *p = varint_write(out->data + out->size, count + 3 * has_terms);
-    if (has_terms) p = int_write(int_write(int_write(p, x->claim.lease), x->time_limit), x->keep);
+    uint8_t *p = varint_write(out->data + out->size, count + 3);
+    p = int_write(int_write(int_write(p, x->claim.lease), x->time_limit), x->keep);
     memmove(p, out->data + at + HEAD_MAX, size);
     out->size = (size_t)(p + size - out->data);
     (void)container_end(true, at, out);
@@ -96,8 +94,8 @@ static vel_status check_turn(queue_step *s) {
     return bytes_order(next.at, next.size, s->id.at, s->id.size) ? VEL_NOT_FOUND : VEL_OK;
 }
 
-/* The id of the lease document of s->job. It is empty if the job needs none. A client of 0.2.0 gets
- * none, because it reads the end of its lease from the job. */
+/* The id of the lease document of s->job. It is empty if the job needs none. A claim without a
+ * worker, which only old Raft entries have, gets none. */
 static job_bytes lease_id_for(claiming *x) {
     bool has_lease = x->job_size >= LARGE_JOB && x->claim.worker.size;
     return has_lease ? lease_id_of(x->s.id, x->claim.token, x->lease_id) : NO_PREFIX;

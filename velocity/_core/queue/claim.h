@@ -15,8 +15,8 @@ typedef struct {
     bool for_message;  /* the result has inline names (value/value_inline.h) */
 } claim_options;
 
-/* Do some upkeep, claim up to `count` jobs, and append the result of `_queue_take` to *out,
- * or that of `_queue_claim` if there is no worker (docs/internals/wire-protocol.md).
+/* Do some upkeep, claim up to `count` jobs, and append the result of `_queue_take` to *out
+ * (docs/internals/wire-protocol.md).
  *
  * With `checks_schedules`, it returns VEL_END if one is due. With `for_message`, it returns
  * VEL_MISMATCH for a job that Python must encode. Unless it returns VEL_OK, it has claimed none. */

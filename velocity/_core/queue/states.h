@@ -20,7 +20,7 @@ typedef struct { const uint8_t *at; size_t size; } job_bytes;
 typedef enum {
     EVENT_DONE, EVENT_RETRY, EVENT_FAIL, EVENT_RELEASE, EVENT_RETURN, EVENT_EXTEND, EVENT_RENEW,
     EVENT_UNCLAIM, EVENT_CANCEL, EVENT_CANCEL_RUNNING, EVENT_REVIVE, EVENT_PUT, EVENT_REPLACE,
-    EVENT_CHANGE  /* of 0.2.0: its fields determine the event */
+    EVENT_CHANGE  /* only in old Raft entries: its fields determine the event */
 } job_event_kind;
 
 typedef struct {
@@ -37,7 +37,7 @@ typedef struct {
 typedef struct {
     int64_t lease, max_attempts;  /* or UNSET; max_attempts 0: no limit */
     int64_t token;
-    job_bytes worker;  /* UTF-8; empty for a client of 0.2.0 */
+    job_bytes worker;  /* UTF-8; empty in a Raft entry for a client of 0.2.0 */
 } job_claim;
 
 /* A write of one document. */

@@ -59,7 +59,7 @@ static uint8_t *field_write(uint8_t *p, const char *name, uint32_t value) {
     return int_write(p + size, value);
 }
 
-/* Whether the options of a HELLO have `types`. */
+/* Whether the options of a HELLO have `types`. Python refuses a client without it. */
 static bool announces_types(const vel_message *m) {
     vel_fields it;
     vel_field f;
@@ -73,11 +73,11 @@ static bool announces_types(const vel_message *m) {
 /* Send the prepared WELCOME, with the connection's request mark. Returns false if Python must
  * answer. The client's other options do not apply to a shared directory. */
 static bool welcome(vel_server *s, vel_connection *c, const vel_message *m) {
-    static const vel_roles without_types = {.lacks_types = true};
     const vel_buffer *prepared = &s->options.welcome;
     if (!prepared->size || m->size < HELLO_HEAD || memcmp(m->payload, "VELWIRE1", 8)) return false;
     uint16_t version = load_u16(prepared->data);
     if (version < load_u16(m->payload + 8) || version > load_u16(m->payload + 10)) return false;
+    if (!announces_types(m)) return false;
     vel_buffer *out = &c->out.frames;
     size_t at;
     if (buffer_reserve(out, FRAME_HEAD + prepared->size + 64) || frame_begin(out, &at))
@@ -87,7 +87,7 @@ static bool welcome(vel_server *s, vel_connection *c, const vel_message *m) {
     p = field_write(p + prepared->size, "place", slot_of(s, c));
     out->size = (size_t)(field_write(p, "turn", c->generation) - out->data);
     (void)frame_end(out, at, m->request, FRAME_WELCOME);
-    c->roles = announces_types(m) ? NULL : &without_types;
+    c->roles = NULL;
     admit(s, c);
     return true;
 }

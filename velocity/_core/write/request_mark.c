@@ -16,7 +16,6 @@ void mark_begin(vel_mark *m, uint32_t request) {
     atomic_set_release(&m->seq, 0);
     atomic_set_release(&m->catalog, 0);
     atomic_set_release(&m->request, request);
-    atomic_set_release(&m->taken, atomic_get_relaxed(&m->taken) + 1);
 }
 
 void mark_enter(vel_mark *m) {
@@ -36,7 +35,5 @@ void mark_frame(uint64_t seq) {
 }
 
 void mark_catalog(void) {
-    if (!current) return;
-    atomic_set_release(&current->catalog, 1);
-    atomic_set_release(&current->seq, 1);  /* older clients read only this: already in the log */
+    if (current) atomic_set_release(&current->catalog, 1);
 }

@@ -17,7 +17,7 @@
 #include "base/base.h"
 
 typedef struct {
-    uint64_t taken;    /* requests begun in this slot; older clients count instead of using ids */
+    uint64_t unused;
     uint64_t seq;      /* of the first frame that the request wrote; 0: none yet */
     uint32_t generation;  /* which of the slot's connections the mark belongs to */
     uint32_t request;  /* id of the request; 0: none yet */

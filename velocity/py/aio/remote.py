@@ -14,7 +14,7 @@ from velocity._core.errors import NotFoundError
 from velocity.py.aio.arguments import are_small
 from velocity.py.aio.loop_pool import LoopPool, LoopPools
 from velocity.py.api.methods import METHODS, Method
-from velocity.py.api.writes.revisions import expects_revision
+from velocity.py.api.writes.revisions import EXPECTED_REVISION
 from velocity.py.client.connection import RequestFailed
 from velocity.py.client.fast_path import result_of
 from velocity.py.client.loop_connection import LoopConnection
@@ -44,7 +44,7 @@ class RemoteRunner(Runner):
     def send(
         self, of: Any, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> Awaitable[Any] | None:
-        if of is self._handle and METHODS[name].takes_operations and _can_send(name, args, kwargs):
+        if of is self._handle and METHODS[name].takes_operations and _can_send(args, kwargs):
             return self._call(METHODS[name], args, kwargs)
         return None
 
@@ -109,11 +109,9 @@ class RemoteRunner(Runner):
         return recovery
 
 
-def _can_send(name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
-    """Whether the loop can encode a CALL. The blocking client negotiates timeouts and revisions."""
-    if not are_small(args) or not are_small(kwargs.values()):
-        return False
-    return "timeout" not in kwargs and not expects_revision(name, args, kwargs)
+def _can_send(args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
+    """Whether the loop can encode a CALL. The blocking client enforces timeouts."""
+    return are_small(args) and are_small(kwargs.values()) and "timeout" not in kwargs
 
 
 class RemoteCollectionRunner(RemoteRunner):
@@ -154,13 +152,13 @@ class RemoteCollectionRunner(RemoteRunner):
                 return self._request_on(driver, name, args, kwargs, True)
             if name in _UNCHANGED_BY_ONE_ID:
                 return self._request(name, args, kwargs)
-        if name not in BY_ONE_ID and not _can_send(name, args, kwargs):
+        if name not in BY_ONE_ID and not _can_send(args, kwargs):
             return None
         request = request_for(self._handle, METHODS[name], args, kwargs)
         method, args, kwargs, fast, decode = request
         if fast is not None and fast[0] != EDIT:
             return self._request(*fast) if decode is None else self._perform(request)
-        if name in BY_ONE_ID and not _can_send(name, args, kwargs):
+        if name in BY_ONE_ID and not _can_send(args, kwargs):
             return None
         if fast is None and decode is None:
             return self._call(method, args, kwargs) if method.push_down else None
@@ -181,9 +179,7 @@ class RemoteCollectionRunner(RemoteRunner):
         """Like FastPathCalls.request. The result must be awaited at once."""
         reads, loop_pool = name in READS, self._loops.current(self._pool)
         if self._documents.is_node and name != EDIT:
-            if expects_revision(name, args, kwargs):
-                return self._request_on(None, name, args, kwargs, reads)
-            if name not in BY_ONE_ID:
+            if name not in BY_ONE_ID or EXPECTED_REVISION in kwargs:  # a node cannot batch that
                 return self._call(METHODS[name], args, kwargs)
             if name in self._documents.multiplexed:
                 payload = self._documents.message(name, args, kwargs)

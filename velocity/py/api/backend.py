@@ -13,7 +13,7 @@ from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Any, Literal, Protocol, get_args
 
 from velocity._core.document import Document
-from velocity._core.errors import ConfigError, QueryError
+from velocity._core.errors import ConfigError
 from velocity._core.foreign import Default, Fields, TimeToLive
 from velocity.py.api import registry
 from velocity.py.api.methods import Call
@@ -59,18 +59,6 @@ exist, or None for no condition. The kinds are:
 - `"unwritten"`: like `"unchanged"`, but expiry and eviction do not count as changes.
 - `"edit"`, `"restore"` and `"merge"`: internal to the embedded engine.
 """
-
-# Backends are built on this package, so they are named here and imported on first use.
-UNSUPPORTED = "unsupported_method"  # the code of `no_queue_rules`
-
-
-def no_queue_rules() -> QueryError:
-    """Return the error for a call that needs the core's queue. The caller then works without it."""
-    return QueryError(
-        "the database cannot apply the events of jobs",
-        code=UNSUPPORTED,
-        remedy="Upgrade the server, or all nodes of the cluster",
-    )
 
 
 @frozen_dataclass

@@ -208,7 +208,6 @@ _TABLE = (
     _collection("clear", _WRITE, removes=True, _is_composed=True, **_QUERY),
     # Queries
     _collection("scan", _READ, wire="_begin_scan"),
-    _collection("scan_bounds", _READ, wire="_bounds", internal=True),
     _collection("scan_page", _READ, wire="_page", internal=True),
     _collection("find", _READ, reads_inline=True, metric="find", _has_id_order=True, **_QUERY),
     _collection("find_one", _READ, reads_inline=True, metric="find", _has_id_order=True, **_QUERY),
@@ -258,12 +257,9 @@ _TABLE = (
     _collection("drop_index", _WRITE, removes=True, **_DDL),
     # Job queues, as in JobStore
     _queue("put", _WRITE),
-    _queue("claim", _WRITE),
     _queue("take", _WRITE),
-    _queue("change", _WRITE),
     _queue("apply", _WRITE),
     _queue("enable", _WRITE),
-    _queue("renew", _WRITE),
     _queue("wait", _READ, bounded=True, untimed=True),
     _queue("time", _READ),
     _database("queue", _WRITE, wire=None),

@@ -20,7 +20,7 @@ from velocity._core.engine import (
     is_transaction_call,
 )
 from velocity._core.errors import UnavailableError, VelocityError
-from velocity.py.client.retry import Failure, Sharing, notice_is_proof
+from velocity.py.client.retry import Failure
 from velocity.py.client.server_info import ServerInfo
 from velocity.py.client.socket_errors import TIMED_OUT, SocketTimeout, reraise_unless_broken, timed
 from velocity.py.platform.sockets import RECEIVE_CLOEXEC
@@ -28,7 +28,6 @@ from velocity.py.runtime.threads import runs_signal_handlers
 from velocity.py.tls.errors import without_internals
 from velocity.py.wire.addresses import Address, reachable
 from velocity.py.wire.errors import unavailable
-from velocity.py.wire.features import MAILBOX_CALLS
 from velocity.py.wire.frames import (
     BUFFER_SIZE,
     CALL,
@@ -195,7 +194,7 @@ class Connection(FramedSocket):
 
     def _mailbox_for(self, kind: int, payload: bytes) -> Mailbox | None:
         """Return the mailbox if the request is a call that the server's core may execute."""
-        if kind == CALL and MAILBOX_CALLS in self.server_info.features:
+        if kind == CALL and self.server_info.mailboxes:
             if is_queue_call(payload) or is_query_call(payload) or is_transaction_call(payload):
                 return self.find_mailbox()
         return None
@@ -239,16 +238,13 @@ class Connection(FramedSocket):
 
     def _receive_reply(self) -> Message:
         """Return the reply. Raises RequestFailed if the server will not execute the request."""
-        while (reply := self.receive()).request != self.state.request:
-            if reply.request != 0:
-                raise FrameError(
-                    f"protocol error: expected the reply to request {self.state.request}, got the "
-                    f"reply to request {reply.request}"
-                )
-            final_notice = self.server_info.final_notice
-            if notice_is_proof(Sharing.EXCLUSIVE, final_notice, is_stop_notice(reply)):
-                raise self.not_executed()
-        if is_stop_notice(reply):
+        reply = self.receive()
+        if reply.request not in (0, self.state.request):
+            raise FrameError(
+                f"protocol error: expected the reply to request {self.state.request}, got the "
+                f"reply to request {reply.request}"
+            )
+        if reply.request == 0 or is_stop_notice(reply):  # see notice_is_proof
             raise self.not_executed()
         return reply
 

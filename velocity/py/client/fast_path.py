@@ -31,7 +31,6 @@ from velocity.py.client.server_info import ServerInfo
 from velocity.py.client.socket_errors import reraise_unless_broken
 from velocity.py.rpc.requests import BY_ONE_ID, EDIT, READS, WRITES, method_arguments, with_lists
 from velocity.py.wire.errors import error_of
-from velocity.py.wire.features import EDITS, RENAMES, REVISIONS
 from velocity.py.wire.frames import CALL, ERROR, FRAGMENT_SIZE, READ, Message
 from velocity.py.wire.values import decoded, decoded_result, encoded
 
@@ -111,14 +110,14 @@ class FastPathCalls(FastPathClient):
         return not connection.server_info.is_node
 
     def _use_named_calls(self, node: ServerInfo) -> None:
-        if node.batches_writes:
-            self.multiplexed = WRITES | BY_ONE_ID if node.batches_reads else WRITES
+        if node.multiplexes:
+            self.multiplexed = WRITES | BY_ONE_ID
         self.is_node, self.edits = True, False
 
     def _call_by_name(self, method: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         if method == EDIT:
             raise EditDeclinedError
-        if EXPECTED_REVISION in kwargs:  # `send` checks that the node supports it
+        if EXPECTED_REVISION in kwargs:  # a node cannot batch it
             return self.backend.send(METHODS[method], self._collection, args, kwargs)
         default = None
         if method == "get" and len(args) == 2:  # it may be any object, so it is not sent
@@ -174,14 +173,13 @@ class FastPathCalls(FastPathClient):
             current = None
         if current != number:
             raise collection_dropped_error(name)
-        offered = (each in connection.server_info.features for each in (EDITS, RENAMES, REVISIONS))
-        self.server_names = cached = connection.instance, self._new_names(*offered)
+        self.server_names = cached = connection.instance, self._new_names()
         return cached
 
-    def _new_names(self, *features: bool) -> RemoteNames:
+    def _new_names(self) -> RemoteNames:
         collection = self._collection
         known = collection.name, collection._number, self.backend.default
-        return RemoteNames(*known, *features, native_types=collection._native_types)
+        return RemoteNames(*known, native_types=collection._native_types)
 
 
 def _lookup(name: str) -> bytes:

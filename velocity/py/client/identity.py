@@ -1,7 +1,7 @@
 """Keeps a client with one cluster, whichever of its addresses it uses.
 
-Nodes of release 0.1.0, and nodes whose cluster is still forming, report no cluster ID. They are
-taken for members of any cluster.
+A node whose cluster is still forming reports no cluster ID. It is taken for a member of any
+cluster.
 """
 
 from collections.abc import Sequence

@@ -54,8 +54,8 @@ class Pipeline(RequestQueue):
             elif message.request:
                 raise FrameError(f"protocol error: a reply to unknown request {message.request}")
             else:
-                self.stopping, server = True, self.connection.server_info
-                if notice_is_proof(self.sharing, server.final_notice, is_stop_notice(message)):
+                self.stopping = True
+                if notice_is_proof(self.sharing, is_stop_notice(message)):
                     ended += self.lose(Failure.NOT_EXECUTED, "")
 
     def lose(self, failure: Failure, cause: str, unsent: int = 0) -> list[Any]:

@@ -38,7 +38,6 @@ from velocity.py.runtime.forks import reset_on_fork
 from velocity.py.runtime.threads import native_lock, released_on_fork
 from velocity.py.wire.addresses import Address
 from velocity.py.wire.errors import error_of
-from velocity.py.wire.features import SNAPSHOTS, TYPES, Features
 from velocity.py.wire.frames import ERROR, HELLO, Message
 from velocity.py.wire.handshake import hello, read_welcome
 from velocity.py.wire.values import decoded
@@ -121,8 +120,6 @@ class Pool:
         self.failover_lock = released_on_fork(threading.Lock())  # held to look for a node
         self.closed = False
         self._has_nodes = False  # whether the servers are the nodes of a cluster
-        self.has_types = True  # whether the server of the latest handshake has native types
-        self.has_snapshots = True  # likewise
         self.name = os.urandom(16)  # identifies this client to its servers
         self._dedicated: weakref.WeakSet[DedicatedConnection] = weakref.WeakSet()
         self._idle: list[Connection] = []
@@ -161,7 +158,7 @@ class Pool:
     def exchange(
         self,
         kind: int,
-        payload: bytes | Callable[[Features], bytes],
+        payload: bytes | Callable[[], bytes],
         reads: bool,
         dedicated: DedicatedConnection | None = None,
         pinned: bool = False,
@@ -170,7 +167,7 @@ class Pool:
         """Send a request and return its reply. With `reads`, it may be sent twice. `dedicated`
         supplies and keeps the connection instead of the pool. A `pinned` request concerns the node
         that receives it, so its failure causes no failover. If `payload` is a function, it is
-        called with the features of each connection that is tried. `recovery` continues a call.
+        called for each attempt. `recovery` continues a call.
         """
         start = None if dedicated else time.monotonic()  # a watch outlives any timeout
         send = _request_cancellable if is_limited() else Connection.request
@@ -179,7 +176,7 @@ class Pool:
             end = None if recovery is None else recovery.resend_end
             connection = (dedicated and dedicated.take()) or self.take(end)
             try:
-                request = payload(connection.server_info.features) if callable(payload) else payload
+                request = payload() if callable(payload) else payload
             except BaseException:
                 (dedicated or self).keep(connection)
                 raise
@@ -217,7 +214,7 @@ class Pool:
     def take_multiplexed(self, end: float) -> Connection | None:
         """Like `take`, and announce multiplexing. Return None if the server does not support it."""
         connection = self.take(end)
-        if not connection.server_info.batches_writes:
+        if not connection.server_info.multiplexes:
             self.keep(connection)
             return None
         connection.announce_multiplexing()
@@ -354,10 +351,8 @@ class Pool:
             with suppress(ConnectionError):  # the server may have sent its reason before closing
                 connection.send(0, HELLO, greeting)
             _, kind, payload = connection.receive()
-            server_info = server_info_of(read_welcome(kind, payload))
+            server_info = server_info_of(read_welcome(kind, payload), address.text)
             self._has_nodes = server_info.is_node
-            self.has_types = TYPES in server_info.features
-            self.has_snapshots = SNAPSHOTS in server_info.features
             connection.establish(server_info, silence_for(min(self.timeout, self._patience)))
         except BaseException:
             connection.close()

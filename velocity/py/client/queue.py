@@ -7,17 +7,12 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import Renewer
 from velocity._core.errors import DatabaseClosedError
-from velocity.py.api.queue import events
-from velocity.py.api.queue.arguments import FOREVER
-from velocity.py.api.queue.events import RENEW, Event, Targets, events_of, needs_current_rules
-from velocity.py.api.queue.records import Claimed, ClaimRequest, Taken
+from velocity.py.api.queue.events import RENEW, Targets
+from velocity.py.api.queue.records import ClaimRequest, Taken
 from velocity.py.api.queue.store import NO_KEYWORDS, VERBS, JobStore, call_fields
-from velocity.py.api.queue.transitions import NO_RULES, transition
 from velocity.py.client.connection import SILENCE
 from velocity.py.client.fast_path import result_of
-from velocity.py.client.older_servers import Call, OlderServerError, adapted, fallbacks_of
 from velocity.py.client.pool import Pool, silence_for
-from velocity.py.wire.features import QUEUE_EVENTS, Features
 from velocity.py.wire.frames import CALL, MESSAGE_MAX
 from velocity.py.wire.values import call_encoder, encode_value
 
@@ -26,11 +21,10 @@ if TYPE_CHECKING:
     from velocity.py.client.remote import RemoteBackend
 
 SLICE_SHARE = 0.8  # of the time after which the client would probe a silent server
-_TIMES = "due", "position", "sequence"
 
 
 class RemoteJobStore(JobStore):
-    """It translates the calls that a server of an earlier release lacks."""
+    """Sends each operation as one call."""
 
     has_rules = True
 
@@ -48,96 +42,29 @@ class RemoteJobStore(JobStore):
         # Renewals never wait for a connection, and under gevent share none with the greenlets.
         self._renewals = self._pool.separate()
 
-    def _write(self, verb: str, args: tuple[Any, ...]) -> Any:
-        try:
-            payload = self._encode[verb](args, NO_KEYWORDS)
-            return result_of(self._pool.exchange(CALL, payload, False))
-        finally:
-            self._backend.writes.count += 1
-
-    def _write_if_supported(
+    def _write(
         self, pool: Pool, verb: str, args: tuple[Any, ...], is_idempotent: bool = False
     ) -> Any:
-        """Raises OlderServerError if the server lacks a feature that the call needs."""
-        call = Call(VERBS[verb], None, args, NO_KEYWORDS)
-
-        def payload(features: Features) -> bytes:
-            supported = adapted(call, fallbacks_of(call), features)
-            return self._encode[verb](tuple(supported.args), NO_KEYWORDS)
-
         try:
+            payload = self._encode[verb](args, NO_KEYWORDS)
             return result_of(pool.exchange(CALL, payload, is_idempotent))
         finally:
             self._backend.writes.count += 1
 
     def enable(self, feature: str, keys: bool) -> None:
-        try:
-            self._write_if_supported(self._pool, "enable", (feature, keys), True)
-            return
-        except OlderServerError:
-            pass
-        super().enable(feature, keys)
+        self._write(self._pool, "enable", (feature, keys), True)
 
     def put(self, *args: Any) -> Any:
-        return self._write("put", args)
+        return self._write(self._pool, "put", args)
 
     def take(self, request: ClaimRequest) -> Taken | None:
-        try:
-            result = self._write_if_supported(self._pool, "take", (*request,))
-            return Taken.from_wire(result, request)
-        except OlderServerError:
-            pass
-        return super().take(request)
+        return Taken.from_wire(self._write(self._pool, "take", (*request,)))
 
-    def change_leases(self, event: int, jobs: Targets, duration: int) -> list[bool]:
-        return self.apply(event, jobs, duration, 0, is_renewer=True)
+    def apply(self, event: int, jobs: Targets, duration: int, backoff: int) -> Any:
+        return self._write(self._pool, "apply", (event, jobs, duration, backoff), event == RENEW)
 
-    def apply(
-        self, event: int, jobs: Targets, duration: int, backoff: int, *, is_renewer: bool = False
-    ) -> list[bool]:
-        pool = self._renewals if is_renewer else self._pool
-        args = event, jobs, duration, backoff
-        try:
-            applied: list[bool] = self._write_if_supported(pool, "apply", args, event == RENEW)
-            return applied
-        except OlderServerError:
-            pass
-        if needs_current_rules(event, duration, backoff) or event >= events.UNCLAIM:
-            return super().apply(*args)  # with conditional writes
-        return [self._apply_as_change(*each) for each in events_of(*args)]
-
-    # --- the calls of 0.2.0 ---
-
-    def claim(self, request: ClaimRequest) -> list[Claimed]:
-        terms = request.lease, request.max_attempts, request.token, request.resent
-        jobs = self._write("claim", (request.topics, request.limit, *terms))
-        return [Claimed(*job) for job in jobs]
-
-    def change(self, *args: Any) -> Any:
-        return self._write("change", args)
-
-    def renew(self, *args: Any) -> Any:
-        payload = self._encode["renew"](args, NO_KEYWORDS)
-        return result_of(self._renewals.exchange(CALL, payload, True))  # it may be sent twice
-
-    def _apply_as_change(self, id: str, event: Event) -> Any:
-        if event.kind == RENEW:
-            return self.renew(id, event.token, event.duration)
-        if event.kind == events.EXTEND:
-            return self.change(id, event.token, {}, event.duration, 0)
-        if event.kind == events.DONE:
-            keep = event.duration
-            done = {**(event.fields or {}), "state": "done"} if keep else None
-            return self.change(id, event.token, done, 0, 0 if keep == FOREVER else keep)
-        if (job := self.jobs.get(id)) is None:
-            return False
-        now = job["due"] - 1  # the server checks the lease, and counts a delay from its own time
-        if (change := transition(job.to_dict(), event, NO_RULES, now)) is None:
-            return False
-        fields = {name: value for name, value in change.fields.items() if name not in _TIMES}
-        if event.kind == events.RETURN:
-            fields["position"] = change.fields["due"]
-        return self.change(id, event.token, fields, max(0, change.fields["due"] - now), 0)
+    def change_leases(self, event: int, jobs: Targets, duration: int) -> Any:
+        return self._write(self._renewals, "apply", (event, jobs, duration, 0), event == RENEW)
 
     # --- reads and renewals ---
 
@@ -163,15 +90,13 @@ class RemoteJobStore(JobStore):
         except DatabaseClosedError:
             return None
         if connection is None:
-            return renewer.run(batches=True)
-        batches = QUEUE_EVENTS in connection.server_info.features
+            return renewer.run()
         if connection.native is None:
             self._renewals.keep(connection)
-            return renewer.run(batches=batches)
-        call = self._encode["apply" if batches else "renew"]((), NO_KEYWORDS)
-        head = call.removesuffix(encode_value([]))
+            return renewer.run()
+        head = self._encode["apply"]((), NO_KEYWORDS).removesuffix(encode_value([]))
         timeout = max(connection.silence, SILENCE)
-        leases = renewer.run(None, connection.native, head, timeout, batches)
+        leases = renewer.run(None, connection.native, head, timeout)
         if leases is None:
             self._renewals.keep(connection)  # for change_leases
         else:

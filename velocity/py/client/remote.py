@@ -5,16 +5,15 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import closing, suppress
+from contextlib import closing
 from dataclasses import replace
+from functools import partial
 from typing import IO, TYPE_CHECKING, Any
 
-from velocity._core.document import Document
 from velocity._core.engine import raise_unmet
 from velocity._core.errors import (
     ConfigError,
     NotFoundError,
-    QueryError,
     QueryTimeoutError,
 )
 from velocity._core.foreign import Default
@@ -31,7 +30,6 @@ from velocity.py.backup.create import BackupReport, Summary, make_backup
 from velocity.py.client.conversation import RemoteConversation
 from velocity.py.client.fast_path import FastPathCalls, result_of
 from velocity.py.client.multiplexer import Multiplexer
-from velocity.py.client.older_servers import Call, OlderServerError, adapted, fallbacks_of, no_load
 from velocity.py.client.pool import DedicatedConnection, Pool
 from velocity.py.client.snapshot import ImplicitRemoteSnapshot, RemoteSnapshot
 from velocity.py.client.watch import RemoteWatch
@@ -48,9 +46,6 @@ from velocity.py.rpc.requests import with_lists
 from velocity.py.rpc.snapshot_backend import token_of
 from velocity.py.wire.addresses import Address, address_of
 from velocity.py.wire.arguments import shielded_call
-from velocity.py.wire.features import (
-    Features,
-)
 from velocity.py.wire.frames import CALL, MESSAGE_MAX
 from velocity.py.wire.values import encoded
 
@@ -63,11 +58,13 @@ if TYPE_CHECKING:
 class RemoteBackend(RpcBackend):
     """Sends calls over a pool of connections."""
 
+    has_queue_rules = True
+
     def __init__(self, pool: Pool, default: Default | None = None) -> None:
         super().__init__()
         self.pool, self.default = pool, default
         self.multiplexer = Multiplexer(pool)
-        self.capabilities = Capabilities(native_types=pool.has_types, snapshots=pool.has_snapshots)
+        self.capabilities = Capabilities(native_types=True, snapshots=True)
         self.admin = RemoteAdmin(self)
 
     def __str__(self) -> str:
@@ -82,8 +79,7 @@ class RemoteBackend(RpcBackend):
 
     @property
     def config(self) -> Config:
-        payload = self._payload(Call(METHODS["config"], None, [True], {}))
-        settings = known_fields(Config, result_of(self.pool.exchange(CALL, payload, True)))
+        settings = known_fields(Config, self.call("config", None, True))
         if "cluster" in settings:
             settings["cluster"] = known_fields(ClusterConfig, settings["cluster"])
         return Config(**settings)
@@ -111,8 +107,11 @@ class RemoteBackend(RpcBackend):
         has_deadline = method.bounded and remaining() is not None
         if has_deadline or method.name == "transact":  # the arguments are read more than once
             args, kwargs = with_lists(args, kwargs)
-        is_commit = method.name == "commit"
-        payload = self._payload(Call(method, collection, args, kwargs, has_deadline, is_commit))
+        payload = (
+            partial(self._timed_message, method, collection, args, kwargs)
+            if has_deadline
+            else self.message(method, collection, args, kwargs)
+        )
         operation = operation_of(method, args)
         pinned = operation.pinned or bool(token_of(collection))
         reads = operation.only_reads([*args, *kwargs.values()])
@@ -124,31 +123,22 @@ class RemoteBackend(RpcBackend):
             result = result_of(reply)
         except QueryTimeoutError as error:  # the server knows only the time that was left
             raise (timeout_error() if has_deadline and not has_progress(error) else error) from None
-        if is_commit and isinstance(result, dict):
+        if method.name == "commit" and isinstance(result, dict):
             _, (name, _), id, *_ = args[0][result["failed"]]
             raise_unmet(name, id, result["unmet"])
         if operation.name == "leader" and result is None and len(self.pool.addresses) > 1:
             self.pool.leave(self.pool.addresses[0].text)  # the node may be partitioned
         return result
 
-    def _payload(self, call: Call) -> bytes | Callable[[Features], bytes]:
-        """Return a call's message, or a function that makes it for the features of a server."""
-        fallbacks = fallbacks_of(call)
-        if not fallbacks:
-            return self._encoded(call)
-        # The arguments of other calls may be iterators, which can be read only once.
-        varies = call.has_deadline or any(row.rewrite for row in fallbacks)
-        constant = None if varies else self._encoded(call)
-
-        def payload(features: Features) -> bytes:
-            supported = adapted(call, fallbacks, features)
-            return constant or self._encoded(supported)
-
-        return payload
-
-    def _encoded(self, call: Call) -> bytes:
-        kwargs = {**call.kwargs, "timeout": remaining()} if call.has_deadline else call.kwargs
-        return self.message(call.method, call.collection, call.args, kwargs, unmet=call.unmet)
+    def _timed_message(
+        self,
+        method: Method,
+        collection: Collection | None,
+        args: Sequence[Any],
+        kwargs: Mapping[str, Any],
+    ) -> bytes:
+        """Return the payload for one attempt, with the time that is left."""
+        return self.message(method, collection, args, {**kwargs, "timeout": remaining()})
 
     def message(
         self,
@@ -157,11 +147,10 @@ class RemoteBackend(RpcBackend):
         args: Sequence[Any],
         kwargs: Mapping[str, Any],
         limit: int = MESSAGE_MAX,
-        unmet: bool = False,
     ) -> bytes:
         """The payload of a CALL frame."""
         call: dict[str, Any] = {"method": method.wire}
-        if unmet:
+        if method.name == "commit":  # the core then returns an unmet condition as the result
             call["unmet"] = True
         if collection is not None:
             call["collection"] = [collection.name, collection._number]
@@ -175,7 +164,7 @@ class RemoteBackend(RpcBackend):
             call["kwargs"] = dict(kwargs)
         call["args"] = list(args)  # last, since a value that is nested too deep ends the message
         if method.name in MIXED and is_mixed(method, args, kwargs):
-            native_types = self.pool.has_types
+            native_types = True
         else:
             native_types = (
                 "native_types" in kwargs if collection is None else collection._native_types
@@ -205,37 +194,13 @@ class RemoteBackend(RpcBackend):
         native_types: bool = False,
         shard: bool = True,
     ) -> bool:
-        try:
-            created = super().create_collection(name, schema, level, native_types, shard)
-        except OlderServerError:
-            created = super().create_collection(name, schema, level, native_types)
+        created = super().create_collection(name, schema, level, native_types, shard)
         server = self.pool._cluster.known
         if created and level is None and server is not None and server.is_node:
             with advisory():
                 if self.collection(name).consistency is Consistency.LOCAL:
                     warn_of_local_default(name)
         return created
-
-    def is_unsharded(self, collection: Collection) -> bool:
-        with suppress(OlderServerError):
-            return super().is_unsharded(collection)
-        return False
-
-    def mark_unsharded(self, collection: Collection) -> None:
-        with suppress(OlderServerError):
-            super().mark_unsharded(collection)
-
-    def migrate_types(self, collection: Collection, types: Mapping[str, str]) -> None:
-        super().migrate_types(collection, types)
-        time.sleep(NAME_LEASE)  # a node of 0.3.0 replies while old handles may be cached
-
-    def load(self, collection: Collection, documents: Sequence[Document]) -> None:
-        try:
-            super().load(collection, documents)
-        except QueryError as error:
-            if error.code != "unsupported_method":
-                raise
-            raise no_load() from None
 
     def watch(
         self,
@@ -257,33 +222,18 @@ class RemoteCollection(RpcCollection):
         self._documents = FastPathCalls(backend, self)
 
     def _in_batches(self, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> int:
-        try:
-            count: int = self._backend.call(name, self, *args, **kwargs)
-        except OlderServerError:
-            return super()._in_batches(name, args, kwargs)
+        count: int = self._backend.call(name, self, *args, **kwargs)
         return count
 
     def _backfill(self, id: str, filter: Mapping[str, Any], fields: Mapping[str, Any]) -> bool:
-        try:
-            return bool(self._backend.call("backfill", self, id, filter, fields))
-        except OlderServerError:
-            return super()._backfill(id, filter, fields)
-
-    def _first_match(self, filter: Any, sort: Any) -> Document | None:
-        try:
-            return super()._first_match(filter, sort)
-        except OlderServerError:
-            return None
+        return bool(self._backend.call("backfill", self, id, filter, fields))
 
     def _scope_snapshot(self, database: Backend) -> RemoteSnapshot:
         assert isinstance(self._backend, RemoteBackend)
         return RemoteSnapshot(self._backend, scope=self)
 
     def _revalidate(self, ops: Sequence[Op]) -> list[int]:
-        try:
-            results: list[int] = self._backend.call("revalidate", None, named_ops(ops))
-        except OlderServerError:
-            return super()._revalidate(ops)
+        results: list[int] = self._backend.call("revalidate", None, named_ops(ops))
         return results
 
     def _job_store(self) -> JobStore:

@@ -35,15 +35,13 @@ class Sharing(Enum):
     MULTIPLEXED = auto()  # the same, after an announcement to a node
 
 
-def notice_is_proof(sharing: Sharing, final_notice: bool, is_stop_notice: bool) -> bool:
+def notice_is_proof(sharing: Sharing, is_stop_notice: bool) -> bool:
     """Whether a message with id 0 proves that no request without a reply was executed.
 
-    It can precede replies if the server lacks `final_notice`, on a multiplexed connection, and if
-    it reports an error in one of several requests.
+    It can precede replies on a multiplexed connection, and if it reports an error in one of several
+    requests.
     """
-    if sharing is Sharing.PIPELINED:
-        return final_notice and is_stop_notice
-    return final_notice and sharing is Sharing.EXCLUSIVE
+    return sharing is Sharing.EXCLUSIVE or (sharing is Sharing.PIPELINED and is_stop_notice)
 
 
 class RetryPolicy:

@@ -3,48 +3,49 @@
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from velocity.py.wire.features import Features, features_of
+from velocity._core.errors import ConfigError
+from velocity.py.wire.handshake import FEATURES
 
 
 class ServerInfo(NamedTuple):
     """The server at the other end of one connection."""
 
     instance: bytes = b""  # identifies the database until it is closed
-    version: str | None = None
-    pid: int | None = None
+    version: str = ""
+    pid: int = 0
     storage_mode: str = ""
     capabilities: Mapping[str, Any] = {}
-    features: Features = frozenset()
     is_node: bool = False  # it accepts CALL, but not READ and APPLY
     cluster: int = 0  # 0 if it has no cluster ID
-    batches_writes: bool = False  # it accepts writes by id on a multiplexed connection
-    batches_reads: bool = False  # and also `get`
-    mailboxes: bool = False
-    final_notice: bool = False  # its stop notice follows the replies to all started requests
+    multiplexes: bool = False  # it batches `get` and writes by id on a multiplexed connection
+    mailboxes: bool = False  # its core executes requests
     mark: tuple[int, int] | None = None  # the slot and generation of this connection's request mark
-    pipelines_writes: bool = False  # several APPLY requests may be in flight
     ticket: str | None = None  # settles the writes that are lost with this connection to a node
 
+    @property
+    def pipelines_writes(self) -> bool:
+        """Whether several APPLY requests may be in flight."""
+        return self.mailboxes and self.mark is None
 
-def server_info_of(welcome: Mapping[str, Any]) -> ServerInfo:
-    """Parse the result of `read_welcome`. Earlier releases send fewer fields."""
-    mark = (welcome["place"], welcome["turn"]) if "turn" in welcome else None
-    final_notice = bool(welcome.get("final_notice"))
-    is_concurrent = "mailboxes" in welcome  # servers without it run one request at a time
+
+def server_info_of(welcome: Mapping[str, Any], address: str) -> ServerInfo:
+    """Parse the result of `read_welcome`. Raises ConfigError if the server's release is too old."""
+    if not all(each in welcome.get("features", ()) for each in FEATURES):
+        raise ConfigError(
+            f"{address}: the server runs a release before 0.4.0, which is not supported",
+            code="upgrade_required",
+            remedy="Upgrade the server, or the owner of the data directory, to 0.4.0 or later",
+        )
     return ServerInfo(
         instance=welcome["instance"],
-        version=welcome.get("version"),
-        pid=welcome.get("pid"),
+        version=welcome["version"],
+        pid=welcome["pid"],
         storage_mode=welcome["storage_mode"],
-        capabilities=welcome.get("capabilities", {}),
-        features=features_of(welcome),
+        capabilities=welcome["capabilities"],
         is_node=welcome["calls_only"],
-        cluster=welcome.get("cluster") or 0,
-        batches_writes=bool(welcome.get("gathers")),
-        batches_reads=bool(welcome.get("gathers_reads")),
-        mailboxes=bool(welcome.get("mailboxes")),
-        final_notice=final_notice,
-        mark=mark,
-        pipelines_writes=is_concurrent and final_notice and mark is None,
+        cluster=welcome.get("cluster", 0),
+        multiplexes=welcome.get("gathers", False),
+        mailboxes=welcome.get("mailboxes", False),
+        mark=(welcome["place"], welcome["turn"]) if "turn" in welcome else None,
         ticket=welcome.get("ticket"),
     )

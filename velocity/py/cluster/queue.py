@@ -2,25 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from functools import wraps
 from threading import get_ident
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
-from velocity._core.document import Document
-from velocity._core.engine import JobWaiter, Renewer, check_write, queue_call_jobs
+from velocity._core.engine import JobWaiter, check_write, queue_call_jobs
 from velocity._core.errors import NotFoundError, QueryError
-from velocity._core.waiting import steady_clock
 from velocity.py.api.definitions.indexes import index_definition
 from velocity.py.api.methods import METHODS
 from velocity.py.api.queue import events
-from velocity.py.api.queue.documents import DUE_INDEX, KEY_INDEX, ORDER, SETTINGS, SLOT_INDEX
-from velocity.py.api.queue.late_claims import confirmed
-from velocity.py.api.queue.records import NOTHING_TAKEN, Claimed, ClaimRequest, Taken
+from velocity.py.api.queue.documents import DUE_INDEX, KEY_INDEX, SETTINGS, SLOT_INDEX
+from velocity.py.api.queue.records import NOTHING_TAKEN, ClaimRequest, Taken
 from velocity.py.api.queue.ruled import RuledJobStore
-from velocity.py.api.queue.settings import lacks_slot_index, store_settings, stored_settings
-from velocity.py.api.queue.store import NO_KEYWORDS, VERBS, JobStore
+from velocity.py.api.queue.settings import lacks_slot_index, store_settings
+from velocity.py.api.queue.store import NO_KEYWORDS, VERBS
 from velocity.py.api.writes.dry_run import validate_ops
 from velocity.py.cluster.node import sizes
 from velocity.py.cluster.node.admission import (
@@ -33,8 +29,6 @@ from velocity.py.cluster.node.admission import (
     headroom,
     result_size,
 )
-from velocity.py.cluster.raft.capabilities import CURRENT_QUEUE_RULES, QUEUE_OPERATIONS, Capability
-from velocity.py.cluster.writes.long_searches import LongSearchError
 from velocity.py.cluster.writes.steps import prepare_index
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.embedded.queue import EngineJobStore
@@ -47,42 +41,6 @@ CLAIM_GROWTH = 256  # bytes that a claim adds to a job and its indexes, at most
 CLAIMS_WHEN_FULL = 64  # a claim of this many jobs needs no free memory
 
 
-class LegacyJobStore(JobStore):
-    """Until all nodes can execute a call, it consists of ordinary reads and writes."""
-
-    jobs: ReplicatedCollection
-
-    claim = headroom()(JobStore.claim)
-    apply = headroom()(JobStore.apply)
-
-    def time(self) -> int:
-        return self.jobs._node.now()
-
-    def _update_first(self, filter: dict[str, Any], update: dict[str, Any]) -> Document | None:
-        backend = self.jobs._backend
-        if not backend.writer.claims.accepts(self.jobs, filter, update):
-            return super()._update_first(filter, update)
-        check_write(self.jobs)
-        try:
-            return backend.writer.claims.claim(self.jobs, filter, ORDER, update, return_new=True)
-        except LongSearchError:
-            return super()._update_first(filter, update)
-        finally:
-            backend.writes.count += 1
-
-
-def _operation[Call: Callable[..., Any]](call: Call) -> Call:
-    """Leave a call to the LegacyJobStore while the cluster's protocol version lacks it."""
-
-    @wraps(call)
-    def choose_store(store: ReplicatedJobStore, *args: Any) -> Any:
-        if store._proposer.reaches(_capability_for(call.__name__, args)):
-            return call(store, *args)
-        return getattr(store._legacy, call.__name__)(*args)
-
-    return cast("Call", choose_store)
-
-
 class ReplicatedJobStore(RuledJobStore):
     """A consumer waits on its own node's replica, and proposes a claim only if that has work."""
 
@@ -93,7 +51,6 @@ class ReplicatedJobStore(RuledJobStore):
         super().__init__(jobs)
         self._node, self._proposer = jobs._node, jobs._backend.writer.proposer
         self._encode = {verb: self._proposer.encoder(each, jobs) for verb, each in VERBS.items()}
-        self._legacy = LegacyJobStore(jobs)
         self._has_due_index = False
         self._indexed_for: int | None = None  # the stamp of the settings whose index exists
         self._next_writes: dict[int, Callable[[], None]] = {}  # by thread
@@ -106,9 +63,6 @@ class ReplicatedJobStore(RuledJobStore):
             self._catch_up()  # fails on a partitioned node
             self._require_slot_index()
             return self._read(lambda local: EngineJobStore(local).wait(topics, duration))
-
-    def run_renewer(self, renewer: Renewer) -> events.Targets | None:
-        return renewer.run(batches=self._proposer.supports(QUEUE_OPERATIONS))
 
     @contextmanager
     def followed_by(self, write: Callable[[], None]) -> Iterator[None]:
@@ -131,7 +85,6 @@ class ReplicatedJobStore(RuledJobStore):
     # --- the calls ---
 
     def enable(self, feature: str, keys: bool) -> None:
-        self._proposer.require_upgrade(QUEUE_OPERATIONS, "store the rules of a queue")
         self._propose(self._encode["enable"]((), NO_KEYWORDS))
         store_settings(self.jobs, {})
         if keys:
@@ -139,7 +92,6 @@ class ReplicatedJobStore(RuledJobStore):
         if lacks_slot_index(self.jobs):
             self._require_index(SLOT_INDEX)
 
-    @_operation
     def put(self, jobs: Sequence[Sequence[Any]], *terms: Any) -> Any:
         jobs = self._storable(jobs)
         message = self._message("put", jobs, *terms)
@@ -148,7 +100,6 @@ class ReplicatedJobStore(RuledJobStore):
         with admitted(self._node, len(message), len(jobs) * CLAIM_GROWTH):
             return self._propose(message)
 
-    @_operation
     def take(self, request: ClaimRequest) -> Taken | None:
         topics, limit = list(request.topics), request.limit
         while limit > CLAIMS_WHEN_FULL and not self._fits(limit * CLAIM_GROWTH):
@@ -164,17 +115,8 @@ class ReplicatedJobStore(RuledJobStore):
         if not self._has_due_index:
             self._require_index(DUE_INDEX)
             self._has_due_index = True
-        return Taken.from_wire(self._propose(message), request)
+        return Taken.from_wire(self._propose(message))
 
-    def claim(self, request: ClaimRequest) -> Sequence[Claimed]:
-        """A client of 0.2.0 does not notice that its claim has committed late."""
-        began = steady_clock()
-        time_limit = self._read(stored_settings).get("time_limit", 0)
-        taken = Taken(request.lease, time_limit, 0, super().claim(request))
-        held, _ = confirmed(self, taken, request.token, began)
-        return held.jobs
-
-    @_operation
     def apply(self, event: int, jobs: events.Targets, duration: int, backoff: int) -> Any:
         targets = jobs if event == events.RENEW else self._storable(jobs)
         message = self._message("apply", event, targets, duration, backoff)
@@ -185,23 +127,11 @@ class ReplicatedJobStore(RuledJobStore):
             message = self._message("apply", event, without_errors, duration, backoff)
         return self._propose(message)
 
-    @_operation
-    def change(
-        self, id: str, token: int, fields: Mapping[str, Any] | None, delay: int, ttl: int
-    ) -> Any:
-        if fields and "error" in fields and not self._fits(result_size(fields)):
-            fields = {**fields, "error": None}
-        targets = self._storable([[id, token, fields]])
-        self._admit_results(targets, is_kept=fields is not None and fields.get("state") == "done")
-        return self._propose(self._message("change", *targets[0], delay, ttl))
-
     def is_ready(self, verb: str | None, args: list[Any], size: int) -> bool:
         """Whether a client's call may be proposed as it is. This does not wait.
 
         Requires: `queue_call_jobs` accepts its payload, of `size` bytes.
         """
-        if not self._proposer.supports(_capability_for(verb, args)):
-            return False
         match verb, args:
             case "take", _:
                 request = ClaimRequest(*args)
@@ -209,12 +139,10 @@ class ReplicatedJobStore(RuledJobStore):
                 has_indexes = self._has_due_index and self._indexed_for == _settings_stamp(local)
                 fits = has_indexes and self._fits(request.limit * CLAIM_GROWTH)
                 return fits and _has_work(local, request.topics)
-            case ("renew", _) | ("apply", [events.RENEW, *_]):
+            case "apply", [events.RENEW, *_]:
                 return True
             case "apply", [_, jobs, _, _]:
                 pass
-            case "change", [id, token, fields, _, _]:
-                jobs = [[id, token, fields]]
             case _:
                 jobs, *_ = args
         if not (sizes.is_claimable(self._node, size) and self._are_valid(jobs)):
@@ -272,15 +200,6 @@ class ReplicatedJobStore(RuledJobStore):
             return self._proposer.propose(message, [self.jobs.name], None, meanwhile)
         finally:
             self.jobs._backend.writes.count += 1
-
-
-def _capability_for(verb: str | None, args: Sequence[Any]) -> Capability:
-    """Return what the cluster needs so that an entry can carry this call."""
-    if verb == "apply":
-        event, _, duration, backoff = args
-        if events.needs_current_rules(event, duration, backoff):
-            return CURRENT_QUEUE_RULES
-    return QUEUE_OPERATIONS
 
 
 def _settings_stamp(local: EmbeddedCollection) -> int:

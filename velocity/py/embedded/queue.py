@@ -88,7 +88,7 @@ class DirectJobStore(QueueCalls, RuledJobStore, EngineJobStore):
     def take(self, request: ClaimRequest) -> Taken | None:
         if request.resent and (taken := self._taken_before(request)):
             return taken
-        return Taken.from_wire(self.claim_jobs(request), request)
+        return Taken.from_wire(self.claim_jobs(request))
 
     def run_renewer(self, renewer: Renewer) -> events.Targets | None:
         return renewer.run(self.jobs)

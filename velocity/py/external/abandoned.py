@@ -40,8 +40,8 @@ def health_check(collections: Iterable[tuple[CatalogEntry, State | None]]) -> st
             )
         elif metadata.get(PENDING):
             warnings.append(
-                f"{_UNKNOWN_CALL} of {subject} was abandoned, or is running in release 0.2.0, and "
-                "slows writes. Repeat the call to finish it, or call compact() to discard it"
+                f"{_UNKNOWN_CALL} of {subject} was abandoned, and slows writes. Repeat the call to "
+                "finish it, or call compact() to discard it"
             )
     text = "; ".join(sorted(warnings) + sorted(running))
     return f"{'warning' if warnings else 'ok'}: {text}" if text else "ok"

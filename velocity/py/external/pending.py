@@ -7,7 +7,7 @@ commit, and the new definition is then rejected.
 
     metadata["pending"] = {token: {"definition": packed metadata, "violation": message or None}}
 
-It also has `"leased": True`, unless its owner is of release 0.2.0, which takes no lease.
+It also has `"leased": True`, unless release 0.2.0 stored it, which took no lease.
 """
 
 from collections.abc import Mapping, Sequence

@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from velocity._core.errors import VelocityError
-from velocity.py.api.queue.records import Claimed, ClaimRequest
+from velocity.py.api.queue.records import ClaimRequest, Taken
 from velocity.py.api.queue.store import JobStore
 
 if TYPE_CHECKING:
@@ -19,9 +19,9 @@ class StorageJobStore(JobStore):
 
     jobs: StorageCollection
 
-    def claim(self, request: ClaimRequest) -> Sequence[Claimed]:
+    def take(self, request: ClaimRequest) -> Taken | None:
         self._purge()
-        return super().claim(request)
+        return super().take(request)
 
     def wait(self, topics: Sequence[str], duration: int) -> int:
         self._purge()

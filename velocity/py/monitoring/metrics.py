@@ -81,7 +81,7 @@ class Metrics:
             raise ConfigError(missing_extra("metrics()", "prometheus-client", "metrics")) from None
         self._db: weakref.ref[Any] = weakref.ref(db)
         self._families = core
-        with suppress(VelocityError):  # the server may be unavailable, or an older release
+        with suppress(VelocityError):  # the server may be unavailable
             db.calls()  # starts call counting
 
     def collect(self) -> Iterator[Any]:

@@ -167,7 +167,7 @@ class RpcBackend(Backend):
         native_types: bool = False,
         shard: bool = True,
     ) -> bool:
-        option = {"native_types": True} if native_types else {}  # earlier releases lack it
+        option = {"native_types": True} if native_types else {}
         if not shard:
             option["shard"] = False
         try:

@@ -27,14 +27,12 @@ from velocity.py.api.transactions.transaction import common_scope
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.embedded.backend import embedded_backend, engine_of
 from velocity.py.embedded.collection import EmbeddedCollection, direct
-from velocity.py.language.arguments import id_range
 from velocity.py.rpc.backups import INTERRUPTED, BackupStream
 from velocity.py.rpc.cursors import ServedCursor, lost_cursor
 from velocity.py.rpc.snapshots import Catalog, ImplicitSnapshot, ServedSnapshot
 from velocity.py.rpc.watches import Changes, ServedWatch, WatchIsIdle, WatchRequest, retain_changes
 
 PAGE_BYTES = 4 << 20  # a page ends after this many bytes of documents
-RELEASED_CLUSTER_SETTINGS = "node_id", "listen", "peers", "metadata", "tls", "insecure"
 
 
 class QueueIsIdle(BaseException):
@@ -84,22 +82,15 @@ def handle_of(db: VelocityDB, name: str, number: int) -> Collection:
     return handle
 
 
-def _config(db: VelocityDB, session: Session, with_limits: bool = False) -> dict[str, Any]:
-    """Return the serializable settings. None is omitted: an older client may lack the setting.
+def _config(db: VelocityDB, session: Session, _: bool = True) -> dict[str, Any]:
+    """Return the serializable settings. Clients send a third argument, which has no effect.
 
     The grants are never sent, nor is the default for the collections of the server's own handle.
     """
     settings = {each.name: getattr(db.config, each.name) for each in fields(db.config)}
     del settings["access"], settings["native_types"]
-    if not with_limits:  # the client's release lacks these settings
-        del settings["query_timeout"], settings["query_memory"]
-        del settings["history_size"], settings["history_age"]
     if isinstance(cluster := settings["cluster"], ClusterConfig):
-        sent = {each.name: getattr(cluster, each.name) for each in fields(cluster)}
-        if not with_limits:  # 0.1.0 rejects any other field, and more than one join address
-            sent = {name: sent[name] for name in RELEASED_CLUSTER_SETTINGS}
-            sent["join"] = next(iter(cluster.seeds), None)
-        settings["cluster"] = sent
+        settings["cluster"] = {each.name: getattr(cluster, each.name) for each in fields(cluster)}
     return {
         name: value for name, value in settings.items() if value is not None and not callable(value)
     }
@@ -159,11 +150,6 @@ def _backfill(collection: Collection, session: Session, id: Any, filter: Any, fi
 
 def _first_match(collection: Collection, session: Session, filter: Any, sort: Any) -> Any:
     return collection._first_match(filter, sort)
-
-
-def _scan_bounds(collection: Collection, session: Session, *ends: str | None) -> Any:
-    """Return the bounds of a scan. Only clients of earlier releases send this call."""
-    return id_range(*ends)
 
 
 def _scan(collection: Collection, session: Session, *args: Any, **kwargs: Any) -> list[Any]:
@@ -331,7 +317,6 @@ HANDLERS: dict[str, Callable[..., Any]] = {
     "read_cursor": _read_cursor,
     "revalidate": _revalidate,
     "scan": _scan,
-    "scan_bounds": _scan_bounds,
     "scan_page": _scan_page,
     "snapshot": _snapshot,
     "validate": _validate,

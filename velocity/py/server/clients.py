@@ -24,7 +24,6 @@ from velocity.py.server.identities import Identities, Identity
 from velocity.py.server.permissions import UNRESTRICTED
 from velocity.py.server.rejections import RejectionLog
 from velocity.py.server.welcome import core_welcome, welcome
-from velocity.py.wire.features import TYPES
 from velocity.py.wire.frames import WELCOME, FramedSocket
 from velocity.py.wire.handshake import check_hello
 
@@ -117,7 +116,7 @@ class Clients:
         """Return None if the client has disconnected, and so has reported the request as failed."""
         client = self._admitted.get(request.connection)
         if client is None and self._shared:  # the core has admitted it
-            guard = self._guard(Identity(UNRESTRICTED, request.has_types), "a local process")
+            guard = self._guard(Identity(UNRESTRICTED), "a local process")
             created = Client(Session(self._engine, is_served=True), guard)
             client = self._admitted.setdefault(request.connection, created)
             if not request.connected:  # `end` may have missed it
@@ -157,8 +156,7 @@ class Clients:
         """Answer a HELLO."""
         try:
             options, names = check_hello(request.payload), self._names(request)
-            has_types = options.get(TYPES) is True
-            identity = self._identities.authenticate(options.get("token"), names or (), has_types)
+            identity = self._identities.authenticate(options.get("token"), names or ())
             self._check_capacity(names is not None)
             guard = self._guard(identity, request.origin)
             caller = caller_of(options)
@@ -199,7 +197,7 @@ class Clients:
         return partial(self.rejections.warn, f"{request.origin}: connection closed")
 
     def _check_capacity(self, secured: bool) -> None:
-        """Raise ConnectionError, after which clients of every release try their next address."""
+        """Raise ConnectionError, after which a client tries its next address."""
         limit = connection_limits(self.relayed)[0] if secured or self._node else CLIENTS_MAX
         if len(self._admitted) >= limit:
             raise ConnectionError(

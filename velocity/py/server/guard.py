@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
-from functools import partial
 from typing import Any
 
 from velocity._core.engine import FastPathHandler
@@ -24,11 +23,9 @@ from velocity.py.rpc.dispatch import (
 from velocity.py.rpc.session import Session
 from velocity.py.server.identities import Identity
 from velocity.py.server.limits import RunningQueries
-from velocity.py.server.old_clients import check_numbers, execute_without_types, upgrade_required
 from velocity.py.server.permissions import Permissions
 from velocity.py.server.requirements import requirements
 from velocity.py.wire.frames import READ
-from velocity.py.wire.native_types import is_native_number
 from velocity.py.wire.values import decoded
 
 
@@ -43,8 +40,6 @@ class Guard:
         execute: Execute = execute,
     ) -> None:
         self.queries = RunningQueries(db.config)
-        if not identity.has_types:
-            execute = partial(execute_without_types, execute)
         self._db, self._identity, self._warn, self._execute = db, identity, warn, execute
         self._default = db._backend.default
         self._handles: dict[int, Collection] = {}  # by their numbers, which are not reused
@@ -55,12 +50,10 @@ class Guard:
 
     def allows(self, payload: bytes) -> bool:
         """Return whether a CALL frame is allowed. If not, `handle_call` returns the reason."""
-        if self._identity.permissions.is_admin and self._identity.has_types:
+        if self._identity.permissions.is_admin:
             return True
         try:
-            self._authorize(call := parse(decoded(payload)))
-            if not self._identity.has_types:
-                check_numbers(call)
+            self._authorize(parse(decoded(payload)))
         except Exception:
             return False
         return True
@@ -73,10 +66,8 @@ class Guard:
         self, handler: FastPathHandler, kind: int, payload: bytes
     ) -> tuple[int, bytes]:
         """Like `handle_call`, for a READ or an APPLY frame."""
-        number = int.from_bytes(payload[:4], "little")
-        if not self._identity.has_types and is_native_number(number):
-            return reply_of(upgrade_required(), failed=True)
         if not self.permissions.allows(Role.READ_ONLY if kind == READ else Role.READ_WRITE):
+            number = int.from_bytes(payload[:4], "little")
             try:
                 self._enforce(self._authorize_documents, kind, number)
             except Exception as error:

@@ -10,14 +10,10 @@ from velocity.py.server.permissions import Credentials, Permissions, permissions
 
 
 class Identity:
-    """The permissions of all connections with the same credentials and support for native types.
+    """The permissions of all connections with the same credentials. `roles` is the core's copy."""
 
-    `roles` is the core's copy.
-    """
-
-    def __init__(self, permissions: Permissions, has_types: bool) -> None:
-        self.permissions, self.has_types = permissions, has_types
-        self.roles = Roles(permissions.roles, has_types)
+    def __init__(self, permissions: Permissions) -> None:
+        self.permissions, self.roles = permissions, Roles(permissions.roles)
 
     def update(self, permissions: Permissions) -> None:
         self.permissions = permissions
@@ -30,20 +26,18 @@ class Identities:
     def __init__(self, db: VelocityDB) -> None:
         self._admin, self._on_node = embedded_backend(db).admin, db.config.cluster is not None
         self._lock = native_lock()  # so that no handshake misses a refresh
-        self._known: dict[tuple[Credentials, bool], Identity] = {}
+        self._known: dict[Credentials, Identity] = {}
 
-    def authenticate(self, token: str | None, names: Sequence[str], has_types: bool) -> Identity:
+    def authenticate(self, token: str | None, names: Sequence[str]) -> Identity:
         """Raises PermissionDeniedError if the client has no role."""
         credentials = Credentials.of(token, names)
         with self._lock:
             permissions = permissions_of(credentials, self._admin.access, self._on_node)
             permissions.require_any()
-            return self._known.setdefault(
-                (credentials, has_types), Identity(permissions, has_types)
-            )
+            return self._known.setdefault(credentials, Identity(permissions))
 
     def refresh(self) -> None:
         """Apply the current grants."""
         with self._lock:
-            for (credentials, _), identity in self._known.items():
+            for credentials, identity in self._known.items():
                 identity.update(permissions_of(credentials, self._admin.access, self._on_node))

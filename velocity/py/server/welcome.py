@@ -3,14 +3,12 @@
 import os
 import sys
 import weakref
-from collections.abc import Sequence
 from typing import Any
 
 from velocity.py.api.database import VelocityDB
 from velocity.py.embedded.backend import embedded_backend, engine_of
-from velocity.py.wire.features import MAILBOX_CALLS, OFFERED, QUEUE_RULES, UNMET
 from velocity.py.wire.frames import PROTOCOL
-from velocity.py.wire.handshake import WELCOME_HEAD
+from velocity.py.wire.handshake import CORE_FEATURES, FEATURES, WELCOME_HEAD
 from velocity.py.wire.values import encoded
 
 _instances: weakref.WeakKeyDictionary[Any, bytes] = weakref.WeakKeyDictionary()  # by engine
@@ -21,13 +19,8 @@ def instance_of(db: VelocityDB) -> bytes:
     return _instances.setdefault(engine_of(db).root, os.urandom(16))
 
 
-def welcome(db: VelocityDB, features: Sequence[str] = (), **more: Any) -> bytes:
-    """Return the payload of WELCOME, which describes the server.
-
-    `features` are those that this connection has in addition to the ones of every server.
-    """
-    if embedded_backend(db).has_queue_rules:
-        features = [*features, QUEUE_RULES]
+def welcome(db: VelocityDB, **more: Any) -> bytes:
+    """Return the payload of WELCOME, which describes the server."""
     server_info = {
         "instance": instance_of(db),
         "pid": os.getpid(),
@@ -35,8 +28,8 @@ def welcome(db: VelocityDB, features: Sequence[str] = (), **more: Any) -> bytes:
         "calls_only": len(embedded_backend(db).admin.engines()) > 1,  # the fast path serves one
         "storage_mode": db.config.storage_mode.value,
         "capabilities": vars(db.capabilities),
-        "features": [*OFFERED, *features],
-        "final_notice": True,  # an ERROR with id 0 follows the replies to all started requests
+        "features": list(FEATURES),
+        "final_notice": True,  # a client of 0.4.0 trusts the stop notice only with this
         **more,
     }
     return WELCOME_HEAD.pack(PROTOCOL, 0) + encoded(server_info)
@@ -44,4 +37,4 @@ def welcome(db: VelocityDB, features: Sequence[str] = (), **more: Any) -> bytes:
 
 def core_welcome(db: VelocityDB) -> bytes:
     """Return the WELCOME of a server whose core executes requests."""
-    return welcome(db, [MAILBOX_CALLS, UNMET], mailboxes=True)
+    return welcome(db, features=[*FEATURES, *CORE_FEATURES], mailboxes=True)

@@ -8,7 +8,6 @@ import sys
 from typing import Any
 
 from velocity._core.errors import UnavailableError, VelocityError
-from velocity.py.wire.legacy import STOP_DATA, recover_attributes
 
 _OURS = sys.modules[VelocityError.__module__]
 _KNOWN: dict[str, type[Exception]] = {
@@ -16,6 +15,13 @@ _KNOWN: dict[str, type[Exception]] = {
     for module in (builtins, _OURS)
     for name, kind in vars(module).items()
     if isinstance(kind, type) and issubclass(kind, Exception)
+}
+
+# Clients compare the bytes of the stop notice, so it must not change. It has no code.
+STOP_DATA = {
+    "type": "UnavailableError",
+    "args": ["the server stops: connect again, or to another"],
+    "attributes": {"outcome": "not-applied"},
 }
 
 # The sentence that states the `outcome` of an UnavailableError.
@@ -50,6 +56,6 @@ def error_of(data: dict[str, Any]) -> Exception:
     vars(error).update(data.get("attributes") or {})
     if isinstance(error, VelocityError):
         error.suggestions = tuple(error.suggestions)
-        if "code" not in vars(error):
-            recover_attributes(error)
+        if data == STOP_DATA:
+            error.code = "shutting_down"
     return error

@@ -1,20 +1,29 @@
-"""The handshake: the client offers a range of protocol versions, and the server chooses one."""
+"""The handshake: the client offers a range of protocol versions, and the server chooses one.
+
+Releases before 0.4.0 have the same version, so each side recognizes them by the fields they lack.
+"""
 
 import math
 import struct
 from typing import Any
 
-from velocity._core.errors import VelocityError
-from velocity.py.wire.errors import error_of
-from velocity.py.wire.features import TYPES
+from velocity._core.errors import ConfigError, VelocityError
+from velocity.py.wire.errors import STOP_DATA, error_of
 from velocity.py.wire.frames import ERROR, MAGIC, PROTOCOL, WELCOME, FrameError, Message
-from velocity.py.wire.legacy import STOP_DATA
 from velocity.py.wire.values import decoded, encoded
 
 _HELLO = struct.Struct("<8sHH16s")  # magic, lowest and highest version, the client's random name
 WELCOME_HEAD = struct.Struct("<HH")  # protocol version, zero
 
 STOP_NOTICE = encoded(STOP_DATA)  # the payload of an ERROR
+
+# Every WELCOME lists these, because a client of 0.4.0 uses only the features that are listed.
+FEATURES = (
+    "backfill", "batches", "edits", "first_match", "limits", "page_levels", "placement",
+    "queue_delays", "queue_events", "queue_rules", "renames", "revalidation", "revisions",
+    "snapshots", "summaries", "types",
+)  # fmt: skip
+CORE_FEATURES = "mailbox_calls", "unmet"  # and these, if the server's core executes requests
 
 
 def shutting_down() -> FrameError:
@@ -35,7 +44,7 @@ def hello(
     `fails_over` has other addresses.
     """
     options: dict[str, Any] = {"timeout": float(timeout)} if 0 < timeout < math.inf else {}
-    options[TYPES] = True
+    options["types"] = True
     if token is not None:
         options["token"] = token
     if fails_over:
@@ -44,9 +53,10 @@ def hello(
 
 
 def check_hello(payload: bytes) -> dict[str, Any]:
-    """Return the client's options, which may include `token`, `timeout`, `fails_over` and `types`.
+    """Return the client's options, which may include `token`, `timeout` and `fails_over`.
 
-    Raises FrameError if the client is invalid or incompatible.
+    Raises FrameError if the client is invalid or incompatible. Raises ConfigError if its release is
+    too old, because such a client would retry after a FrameError.
     """
     if len(payload) < _HELLO.size or not payload.startswith(MAGIC):
         raise FrameError("invalid handshake: the peer is not a VelocityDB client")
@@ -65,6 +75,12 @@ def check_hello(payload: bytes) -> dict[str, Any]:
         raise FrameError("invalid handshake: timeout must be a positive number of seconds")
     if type(options.get("token", "")) is not str:
         raise FrameError("invalid handshake: token must be a string")
+    if options.get("types") is not True:
+        raise ConfigError(
+            "the server does not support clients of this release",
+            code="upgrade_required",
+            remedy="Upgrade the client to VelocityDB 0.4.0 or later",
+        )
     return options
 
 

@@ -42,7 +42,6 @@ from velocity.py.records.search_hit import SearchHit
 from velocity.py.records.staleness import Stale, stale
 from velocity.py.schema.definition import Schema
 from velocity.py.schema.field_type import FieldType
-from velocity.py.values.clock import unused_stamp
 from velocity.py.values.equality import copied
 from velocity.py.values.native import is_decimal, is_naive
 from velocity.py.wire.arguments import Verbatim, shielded_call
@@ -96,7 +95,7 @@ def decode_value(value: bytes) -> Any:
 def encoded_result(result: Any) -> bytes:
     """Encode the reply to a CALL.
 
-    Released clients accept no more items in a CASResult, so its commit timestamp is sent apart.
+    The wire form of a CASResult has no commit timestamp, so that is a field of the reply.
     """
     if type(result) is CASResult:
         return encoded({"value": result, "stamp": result._stamp})
@@ -104,17 +103,12 @@ def encoded_result(result: Any) -> bytes:
 
 
 def decoded_result(payload: bytes) -> Any:
-    """Invert `encoded_result`. Raises ValueError if the input is malformed.
-
-    An earlier release sends no timestamp. The result then gets a revision that matches no document,
-    because `expected_revision=None` would be no condition at all.
-    """
+    """Invert `encoded_result`. Raises ValueError if the input is malformed."""
     reply = decoded(payload)
     result = reply["value"]
     if type(result) is not CASResult:
         return result
-    stamp = reply["stamp"] if "stamp" in reply else unused_stamp()
-    return cas_result_of(result.success, result.version, result.current_value, stamp)
+    return cas_result_of(result.success, result.version, result.current_value, reply["stamp"])
 
 
 def encoded(
@@ -182,7 +176,7 @@ def _mark(
         kind = BatchOperation
     if kind in _FIELDS:
         named = {name: getattr(value, name) for name in _FIELDS[kind]}
-        if named.get("expected_revision", ...) is None:  # earlier releases reject the field
+        if named.get("expected_revision", ...) is None:  # it is sent only if it is used
             del named["expected_revision"]
         if default is not None:
             _, named = shielded_call((), named)

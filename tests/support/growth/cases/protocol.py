@@ -63,7 +63,6 @@ def revalidate(d: Dataset) -> list[int]:
 
 
 CASES = {
-    "scan_bounds": Case(lambda d: send(d, "scan_bounds", d.users, "u", None, None)),
     "scan_page": Case(lambda d: send(d, "scan_page", d.users, b"u", None, False, 10, False)[0]),
     "first_match": Case(lambda d: send(d, "first_match", d.users, ten(d), "n"), indexed=True),
     "open_cursor": Case(open_cursor, bounds=ONE_SLICE),
@@ -73,9 +72,6 @@ CASES = {
     ),
     "queue_put": Atomic(
         lambda d: send(d, "queue_put", d.queue.jobs, [[d.new, job_fields(1, "a", 0)]], 0, 0, 0)
-    ),
-    "queue_claim": Atomic(
-        lambda d: send(d, "queue_claim", d.queue.jobs, [], 1, LEASE, 0, d.n, False)
     ),
     "queue_take": Atomic(
         lambda d: send(d, "queue_take", d.queue.jobs, [], 1, LEASE, 0, d.n, False, "w", True)[3]
@@ -87,12 +83,6 @@ CASES = {
     "queue_enable": Atomic(
         lambda d: send(d, "queue_enable", d.queue.jobs, "rule", False) is None,
         needs=("atomic", "queue_rules"),
-    ),
-    "queue_change": Atomic(
-        lambda d: send(d, "queue_change", d.queue.jobs, *d.prepared, {}, LEASE, 0), before=claim
-    ),
-    "queue_renew": Atomic(
-        lambda d: send(d, "queue_renew", d.queue.jobs, *d.prepared, LEASE), before=claim
     ),
     "queue_wait": Atomic(lambda d: send(d, "queue_wait", d.queue.jobs, [], SECOND)),
     "queue_time": Atomic(lambda d: send(d, "queue_time", d.queue.jobs)),

@@ -154,10 +154,9 @@ def write_backup(Engine engine not None, int fd, path, before=None, progress=Non
             raise BackupError("the id of a backup must be 16 bytes")
         memcpy(base.id, <const char *><bytes>before["id"], sizeof(base.id))
         base.sequence, base.address = before["sequence"], before["address"]
-        if "collections" in before:
-            collections = b"".join([n.to_bytes(4, "little") for n in sorted(before["collections"])])
-            base.collections = <const uint32_t *><const char *>collections
-            base.collection_count = len(collections) // sizeof(uint32_t)
+        collections = b"".join([n.to_bytes(4, "little") for n in sorted(before["collections"])])
+        base.collections = <const uint32_t *><const char *>collections
+        base.collection_count = len(collections) // sizeof(uint32_t)
     with nogil:
         reports_capture()
         status = backup_open(&b, engine.e, &base if incremental else NULL, &error)

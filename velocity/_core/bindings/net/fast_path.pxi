@@ -40,8 +40,6 @@ cdef extern from "python/pydict.h":
 cdef extern from "Python.h":
     bytes PyBytes_FromStringAndSize(const char *bytes, Py_ssize_t size)
 
-from velocity._core.errors import revisions_unsupported
-
 AGAIN = object()  # returned by FastPathCall.answer if the call must be resent
 ENDED = object()  # returned by an exchange if the server did not execute the call
 WAITING = object()  # returned by an exchange if the reply is pending
@@ -106,16 +104,13 @@ cdef class RemoteNames:
     cdef readonly str name
     cdef readonly uint32_t number
     cdef public object default
-    cdef bint _edits  # the server accepts edit programs
-    cdef bint _revisions  # and expected revisions
-    cdef uint32_t _name_tag  # 0 unless the server accepts one
+    cdef uint32_t _name_tag
     cdef _SharedNames _names
 
-    def __init__(self, str name not None, uint32_t number, default=None, bint edits=False,
-                 bint renames=False, bint revisions=False, *, bint native_types=False):
-        self._revisions = revisions
-        self._name_tag = fast_path_name_tag(name.encode()) if renames else 0
-        self.name, self.number, self.default, self._edits = name, number, default, edits
+    def __init__(self, str name not None, uint32_t number, default=None, *,
+                 bint native_types=False):
+        self.name, self.number, self.default = name, number, default
+        self._name_tag = fast_path_name_tag(name.encode())
         self._names = _SharedNames(native_types)
 
     def get(self, id, default=None):
@@ -147,7 +142,7 @@ cdef class RemoteNames:
         """Apply update operators. Building the call and decoding its reply both raise
         EditDeclinedError if the update must be sent as a CALL instead.
         """
-        if not self._edits or (ttl is not None and not is_valid_ttl(ttl)):
+        if ttl is not None and not is_valid_ttl(ttl):
             raise EditDeclinedError
         return fast_path_call(self, VERB_WRITE, WRITE_EDIT, REQUIRE_PRESENT, id, update, ttl)
 
@@ -172,8 +167,6 @@ cdef class RemoteNames:
                          ttl=None, *, expected_revision=None):
         cdef FastPathCall call
         cdef bint native_types = names_native_types(self._names.names)
-        if expected_revision is not None and not self._revisions:
-            raise revisions_unsupported()
         if value is None:
             raise SchemaError("compare_and_swap requires value, the fields to write on a match")
         if type(value) is not dict:

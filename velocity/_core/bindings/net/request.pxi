@@ -37,8 +37,8 @@ cdef class Roles:
     cdef vel_roles roles
     cdef dict tables  # all that it has had: the server's threads may still be reading one
 
-    def __cinit__(self, dict roles not None, bint has_types):
-        self.tables, self.roles.lacks_types = {}, not has_types
+    def __cinit__(self, dict roles not None):
+        self.tables = {}
         self.replace(roles)
 
     def replace(self, dict roles not None):
@@ -85,11 +85,6 @@ cdef class Request:
     @property
     def connected(self):
         return server_is_connected(self.server.s, self.connection >> 32, <uint32_t>self.connection)
-
-    @property
-    def has_types(self):
-        cdef const vel_roles *roles = self._job().roles
-        return roles == NULL or not roles.lacks_types
 
     def has_hung_up(self):
         return server_has_hung_up(self.server.s, self._job())

@@ -12,7 +12,6 @@ cdef extern from "serve/handlers/handler.h" nogil:
         collection_role *collections
     ctypedef struct vel_roles:
         const role_table *table
-        c_bool lacks_types
     void roles_replace(vel_roles *roles, const role_table *table)
     ctypedef struct vel_handler:
         c_bool transactions

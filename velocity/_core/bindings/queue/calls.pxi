@@ -228,12 +228,6 @@ cdef class QueueCalls:
             raise QueryError(f"malformed request: unknown event {event}")
         return self.apply_event(job_event(<job_event_kind>event, duration, backoff, 0, 0), jobs)
 
-    def renew(self, id, token, lease):
-        return self.apply(EVENT_RENEW, [(id, token, lease)], 0, 0)[0]
-
-    def change(self, id, token, fields, int64_t delay, int64_t ttl):
-        return self.apply_event(job_event(EVENT_CHANGE, delay, 0, 0, ttl), [(id, token, fields)])[0]
-
     def claim_jobs(self, request):
         topics, count, lease, max_attempts, token, _, worker, checks_schedules = request
         return self.take_new(topics, count, lease, max_attempts, token, worker, checks_schedules)

@@ -21,7 +21,6 @@ cdef extern from "serve/client/renewal.h" nogil:
         uint32_t request
         const uint8_t *head
         size_t head_size
-        c_bool takes_batches
     enum:
         HELD "TAG_TRUE"
     int64_t clock_steady_ns()
@@ -63,7 +62,7 @@ cdef class Renewer:
             renewer_close(&self.r)
 
     def run(self, CollectionBase collection=None, tuple socket=None, bytes head not None=b"",
-            double timeout=0, bint batches=False):
+            double timeout=0):
         cdef renewal_target target
         cdef bint failed
         memset(&target, 0, sizeof(target))
@@ -74,7 +73,6 @@ cdef class Renewer:
             unpack_socket(socket, &target.socket)
         target.timeout_ms = <int>(1000 * timeout)
         target.request = 1 << 31  # far from the ids that the connection has used
-        target.takes_batches = batches
         with nogil:
             failed = renewer_run(&self.r, &target)
         return self.copied(self.r.batch_size) if failed else None
@@ -87,7 +85,7 @@ cdef class Renewer:
             return leases
         rest.at, rest.left = self.r.copies.data, count
         rest.end = rest.at + self.r.copies.size
-        while rest.left and queue_job_read(QUEUE_RENEW, &rest, &job):
+        while rest.left and queue_job_read(EVENT_RENEW, &rest, &job):
             id = PyUnicode_DecodeUTF8(<const char *>job.id.at, job.id.size, NULL)
             leases.append([id, job.token, job.lease])
         return leases

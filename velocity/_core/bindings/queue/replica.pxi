@@ -12,15 +12,14 @@ def use_old_queue_rules(Engine engine not None, bint old):
 
 def queue_call_jobs(bytes payload not None):
     cdef queue_request request
-    if (not queue_request_read(payload, <size_t>len(payload), &request)
-            or request.verb < QUEUE_PUT or request.verb == QUEUE_CLAIM):
+    if not queue_request_read(payload, <size_t>len(payload), &request) or request.verb < QUEUE_PUT:
         return -1
     if request.verb == QUEUE_TAKE:
         return request.claim.count
     cdef job_target job
     cdef message_list jobs = request.jobs
     while jobs.left:
-        if not queue_job_read(queue_jobs_verb(&request), &jobs, &job):
+        if not queue_job_read(request.event.kind, &jobs, &job):
             return -1
     return request.jobs.left
 
@@ -51,6 +50,12 @@ cdef class ReplicaQueue(QueueCalls):
         self.marker.set(None)
         clock_set_fixed(0)
         return self.progress.clock + 2  # see replica_begin_step
+
+    def renew(self, id, token, lease):
+        return self.apply(EVENT_RENEW, [(id, token, lease)], 0, 0)[0]
+
+    def change(self, id, token, fields, int64_t delay, int64_t ttl):
+        return self.apply_event(job_event(EVENT_CHANGE, delay, 0, 0, ttl), [(id, token, fields)])[0]
 
     def may_unblock(self):
         return replica_may_unblock(self.jobs.e, self.jobs.c)

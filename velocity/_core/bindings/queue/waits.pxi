@@ -23,15 +23,15 @@ cdef extern from "queue/timer.h" nogil:
 
 cdef extern from "serve/protocol/queue_request.h" nogil:
     enum:
-        QUEUE_WAIT, QUEUE_PUT, QUEUE_CLAIM, QUEUE_TAKE, QUEUE_RENEW
+        QUEUE_WAIT, QUEUE_PUT, QUEUE_TAKE
     ctypedef struct queue_request:
         int verb
         claim_options claim
         int64_t duration
+        job_event event
         message_list jobs
     bint queue_request_read(const uint8_t *data, size_t size, queue_request *out)
-    int queue_jobs_verb(const queue_request *r)
-    bint queue_job_read(int verb, message_list *jobs, job_target *out)
+    bint queue_job_read(job_event_kind event, message_list *jobs, job_target *out)
 
 
 def is_queue_call(bytes payload not None):

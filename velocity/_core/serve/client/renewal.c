@@ -198,7 +198,7 @@ static bool renew_here(vel_renewer *r, const renewal_target *t) {
     message_list copies = {r->copies.data, r->copies.data + r->copies.size, 1};
     job_target job;
     error_begin(&error);
-    if (!queue_job_read(QUEUE_RENEW, &copies, &job) || engine_enter(t->e)) return false;
+    if (!queue_job_read(EVENT_RENEW, &copies, &job) || engine_enter(t->e)) return false;
     vel_status status = jobs_apply(&q, &(job_event){.kind = EVENT_RENEW}, &job, 1);
     if (status == VEL_E_UNIQUE) index_conflict_free(error.conflict);
     if (!status) status = engine_wait_synced(t->e, q.seq, &error);
@@ -211,7 +211,6 @@ static bool write_call(const vel_renewer *r, const renewal_target *t, vel_buffer
     static const uint8_t event[] = {4, FIXINT_ZERO + EVENT_RENEW};
     static const uint8_t unused[] = {FIXINT_ZERO, FIXINT_ZERO};
     if (buffer_append(out, t->head, t->head_size)) return false;
-    if (!t->takes_batches) return !buffer_append(out, r->copies.data, r->copies.size);
     if (!container_begin(out) || buffer_append(out, event, sizeof event)) return false;
     size_t jobs = out->size;
     if (!container_begin(out) || buffer_reserve(out, LIST_SLACK)) return false;
@@ -247,7 +246,7 @@ static bool renew_remotely(vel_renewer *r, renewal_target *t) {
 }
 
 bool renewer_run(vel_renewer *r, renewal_target *t) {
-    while (take_next(r, t->takes_batches && !t->c ? RENEWALS_MAX : 1))
+    while (take_next(r, t->c ? 1 : RENEWALS_MAX))
         if (!(t->c ? renew_here(r, t) : t->socket.fd >= 0 && renew_remotely(r, t))) return true;
     return false;
 }

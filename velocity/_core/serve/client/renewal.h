@@ -52,7 +52,6 @@ typedef struct {
     uint32_t request;     /* the id of the last request on it */
     const uint8_t *head;  /* the payload of a renewal, up to its arguments */
     size_t head_size;
-    bool takes_batches;   /* its call is `_queue_apply`, not `_queue_renew` */
 } renewal_target;
 
 void renewer_open(vel_renewer *r);

@@ -324,7 +324,7 @@ vel_status handle_request(vel_handler *a, const vel_roles *roles, uint8_t kind, 
     if (!status) {
         uint32_t tag = q.request.name_tag;
         q.name = collection_name(q.collection);
-        if (!roles_allow(roles, q.name, q.collection->names, kind != FRAME_READ))
+        if (!roles_allow(roles, q.name, kind != FRAME_READ))
             status = VEL_MISMATCH;
         else if (tag && tag != fast_path_name_tag(q.name)) status = VEL_NOT_FOUND;
         if (status) handler_leave(a);

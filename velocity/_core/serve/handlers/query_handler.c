@@ -259,8 +259,7 @@ vel_status handle_query(vel_statements *t, const uint8_t *payload, size_t size, 
     x.locked = false;
     x.timeout = isfinite(x.call.timeout) ? x.call.timeout : t->timeout;
     x.start = calls || isfinite(x.timeout) ? clock_monotonic_ns() : 0;
-    bool allowed = roles_allow(roles, statement->name, statement->collection->names,
-                               query_call_writes(&x.call));
+    bool allowed = roles_allow(roles, statement->name, query_call_writes(&x.call));
     vel_status status = allowed ? execute(&x, statement, out, result) : VEL_MISMATCH;
     statements_leave(t, statement);
     if (status) {

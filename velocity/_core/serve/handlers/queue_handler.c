@@ -25,7 +25,7 @@ static vel_status read_targets(vel_queue *q, const queue_request *r, job_target 
     for (message_list list = r->jobs; list.left; job++) {
         size_t at = bodies->size;
         job_bytes *given = &job->fields;
-        if (!queue_job_read(queue_jobs_verb(r), &list, job) ||
+        if (!queue_job_read(r->event.kind, &list, job) ||
             (given->size &&
              !body_adopt_inline(given->at, given->at + given->size, q->c->names, bodies)))
             return VEL_MISMATCH;
@@ -72,18 +72,16 @@ static vel_status answer(vel_queue *q, const queue_request *r, vel_buffer *out) 
         out->size = (size_t)(int_write(out->data + out->size, q->now) - out->data);
         return VEL_OK;
     }
-    if (r->verb != QUEUE_CLAIM && r->verb != QUEUE_TAKE) return apply(q, r, out);
+    if (r->verb != QUEUE_TAKE) return apply(q, r, out);
     vel_status status = jobs_claim(q, &r->claim, out);
-    /* Python enqueues the jobs of a schedule: in the client, or here for a client of 0.2.0. */
-    if (status != VEL_END || r->verb == QUEUE_CLAIM) return status;
-    out->data[out->size++] = TAG_NULL;
+    if (status != VEL_END) return status;
+    out->data[out->size++] = TAG_NULL;  /* a schedule is due, whose jobs the client enqueues */
     return VEL_OK;
 }
 
 static vel_status execute(vel_queue *q, const queue_request *request, vel_buffer *out) {
     static const uint8_t kinds[QUEUE_VERBS] = {
-        [QUEUE_PUT] = CALL_PUT, [QUEUE_CLAIM] = CALL_FIND_AND_UPDATE, [QUEUE_CHANGE] = CALL_SWAP,
-        [QUEUE_RENEW] = CALL_SWAP, [QUEUE_TAKE] = CALL_FIND_AND_UPDATE, [QUEUE_APPLY] = CALL_SWAP,
+        [QUEUE_PUT] = CALL_PUT, [QUEUE_TAKE] = CALL_FIND_AND_UPDATE, [QUEUE_APPLY] = CALL_SWAP,
     };
     vel_calls *calls = queue_request_writes(request) ? atomic_get_acquire(&q->e->calls) : NULL;
     int64_t start = calls ? clock_monotonic_ns() : 0;
@@ -104,7 +102,7 @@ vel_status handle_queue(vel_handler *a, const vel_roles *roles, const queue_requ
         handler_enter(a, request->collection.number, mode, &q.c))
         return VEL_MISMATCH;
     q.name = handler_usable_name(q.c, request->collection);
-    bool usable = q.name && roles_allow(roles, q.name, q.c->names, queue_request_writes(request));
+    bool usable = q.name && roles_allow(roles, q.name, queue_request_writes(request));
     vel_status status = usable ? execute(&q, request, out) : VEL_MISMATCH;
     handler_leave(a);
     result->applied = !status && queue_request_writes(request);

@@ -8,7 +8,7 @@
 #ifndef VEL_ROLES_H
 #define VEL_ROLES_H
 
-#include "value/names.h"
+#include "base/base.h"
 
 typedef enum { ROLE_NONE, ROLE_READ, ROLE_WRITE } vel_role;
 
@@ -25,17 +25,14 @@ typedef struct {
 
 typedef struct {
     const role_table *table;  /* atomic */
-    bool lacks_types;         /* the client may not use collections with native types */
 } vel_roles;
 
 VEL_INLINE void roles_replace(vel_roles *roles, const role_table *table) {
     atomic_set_release(&roles->table, table);
 }
 
-/* roles: NULL if the client is not restricted. names: those of the collection. */
-VEL_INLINE bool roles_allow(const vel_roles *roles, const char *collection, const vel_names *names,
-                            bool writes) {
-    if (roles && roles->lacks_types && names_native_types(names)) return false;
+/* roles: NULL if the client is not restricted. */
+VEL_INLINE bool roles_allow(const vel_roles *roles, const char *collection, bool writes) {
     vel_role needed = writes ? ROLE_WRITE : ROLE_READ;
     const role_table *table = roles ? atomic_get_acquire(&roles->table) : NULL;
     if (!table || table->everywhere >= needed) return true;

@@ -17,7 +17,6 @@ typedef struct {
     vel_handler *a;
     const vel_roles *roles;
     call_mode mode;
-    bool returns_unmet;
     vel_collection *collection;  /* of the current operation */
     const char *name;            /* of that collection */
     uint32_t entered;            /* calls of handler_enter to undo */
@@ -32,7 +31,7 @@ static vel_status enter_collection(request_state *q, const transaction_operation
         q->entered++;
     }
     q->name = handler_usable_name(q->collection, op->collection);
-    bool allowed = q->name && roles_allow(q->roles, q->name, q->collection->names, writes);
+    bool allowed = q->name && roles_allow(q->roles, q->name, writes);
     return allowed ? VEL_OK : DECLINED;
 }
 
@@ -141,7 +140,7 @@ static vel_status apply(request_state *q, message_list operations, vel_write *wr
     status =
         jobs_commit(e, writes, operations.left, now, apply_flags(q->mode), &outcome, q->error);
     if (status == VEL_OK) put_results(q->out, writes, operations.left);
-    else if (status == VEL_MISMATCH && q->returns_unmet) put_unmet(q->out, &outcome);
+    else if (status == VEL_MISMATCH) put_unmet(q->out, &outcome);
     else return status == VEL_E_INVALID ? DECLINED : status;
     result->seq = outcome.seq;
     if (calls) calls_add_detached(calls, CALL_BATCH, start);
@@ -173,8 +172,7 @@ vel_status handle_transaction(vel_handler *a, const vel_roles *roles, transactio
                               call_mode mode, vel_buffer *out, handler_result *result,
                               vel_error *error) {
     uint8_t stack[STACK_BYTES];
-    request_state q = {.a = a, .mode = mode, .returns_unmet = request->returns_unmet,
-                       .roles = roles, .out = out, .error = error};
+    request_state q = {.a = a, .mode = mode, .roles = roles, .out = out, .error = error};
     size_t before = out->size;
     result->seq = 0;
     result->applied = false;

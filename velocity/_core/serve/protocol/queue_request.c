@@ -27,19 +27,18 @@ static bool read_flag(span value, bool *out) {
     return *out || *value.at == TAG_FALSE;
 }
 
-bool queue_job_read(queue_verb verb, message_list *jobs, job_target *out) {
-    span value, id, parts[5];
-    uint32_t count = verb == QUEUE_PUT ? 2 : verb == QUEUE_CHANGE ? 5 : 3;
-    if (!read_element(jobs, &value) || !read_elements(value, parts, count) ||
+bool queue_job_read(job_event_kind event, message_list *jobs, job_target *out) {
+    span value, id, parts[3];
+    bool puts = event == EVENT_PUT || event == EVENT_REPLACE;
+    if (!read_element(jobs, &value) || !read_elements(value, parts, puts ? 2 : 3) ||
         !read_id(parts[0], &id))
         return false;
-    span fields = parts[verb == QUEUE_PUT ? 1 : 2];
+    span fields = parts[puts ? 1 : 2];
     *out = (job_target){.id = {id.at, size_of(id)}};
-    if (verb == QUEUE_RENEW)
+    if (event == EVENT_RENEW)
         return read_int(parts[1], &out->token) && read_int(fields, &out->lease);
-    if (verb == QUEUE_PUT || *fields.at != TAG_NULL)
-        out->fields = (job_bytes){fields.at, size_of(fields)};
-    return verb == QUEUE_PUT || read_int(parts[1], &out->token);
+    if (puts || *fields.at != TAG_NULL) out->fields = (job_bytes){fields.at, size_of(fields)};
+    return puts || read_int(parts[1], &out->token);
 }
 
 static bool read_jobs(span value, queue_request *r) {
@@ -57,15 +56,14 @@ static bool read_put(span args, queue_request *r) {
 }
 
 /* One that is resent needs a search, which Python does. */
-static bool read_claim(span args, bool has_worker, claim_options *o) {
+static bool read_claim(span args, claim_options *o) {
     span a[8], worker;
-    *o = (claim_options){.checks_schedules = true, .for_message = true};
-    if (!read_elements(args, a, has_worker ? 8 : 6) || !read_topics(a[0], &o->topics) ||
+    *o = (claim_options){.for_message = true};
+    if (!read_elements(args, a, 8) || !read_topics(a[0], &o->topics) ||
         !read_bounded(a[1], INT64_MAX, &o->count) || !read_int(a[2], &o->claim.lease) ||
         !read_int(a[3], &o->claim.max_attempts) || !read_int(a[4], &o->claim.token) ||
         *a[5].at != TAG_FALSE)
         return false;
-    if (!has_worker) return true;
     if (!read_text(a[6], &worker) || size_of(worker) > WORKER_SIZE_MAX) return false;
     o->claim.worker = (job_bytes){worker.at, size_of(worker)};
     return read_flag(a[7], &o->checks_schedules);
@@ -81,9 +79,9 @@ static bool read_event(span args, queue_request *r) {
 }
 
 static bool read_arguments(span args, queue_request *r) {
-    span a[5];
-    r->event = (job_event){.kind = r->verb == QUEUE_RENEW ? EVENT_RENEW : EVENT_CHANGE};
-    r->jobs = (message_list){args.at, args.end, 1};  /* the arguments of those two are one job */
+    span a[2];
+    r->event = (job_event){0};
+    r->jobs = (message_list){0};
     switch (r->verb) {
     case QUEUE_TIME:
         return read_elements(args, a, 0);
@@ -92,24 +90,17 @@ static bool read_arguments(span args, queue_request *r) {
                read_duration(a[1], &r->duration);
     case QUEUE_PUT:
         return read_put(args, r);
-    case QUEUE_CLAIM: case QUEUE_TAKE:
-        return read_claim(args, r->verb == QUEUE_TAKE, &r->claim);
-    case QUEUE_APPLY:
-        return read_event(args, r);
-    case QUEUE_CHANGE:
-        return read_elements(args, a, 5) && read_duration(a[3], &r->event.duration) &&
-               read_duration(a[4], &r->event.ttl);
+    case QUEUE_TAKE:
+        return read_claim(args, &r->claim);
     default:
-        return read_elements(args, a, 3);
+        return read_event(args, r);
     }
 }
 
 bool queue_request_read(const uint8_t *data, size_t size, queue_request *out) {
     static const char *const methods[QUEUE_VERBS] = {
-        [QUEUE_TIME] = "_queue_time",   [QUEUE_WAIT] = "_queue_wait",
-        [QUEUE_PUT] = "_queue_put",     [QUEUE_CLAIM] = "_queue_claim",
-        [QUEUE_CHANGE] = "_queue_change", [QUEUE_RENEW] = "_queue_renew",
-        [QUEUE_TAKE] = "_queue_take",   [QUEUE_APPLY] = "_queue_apply",
+        [QUEUE_TIME] = "_queue_time", [QUEUE_WAIT] = "_queue_wait",   [QUEUE_PUT] = "_queue_put",
+        [QUEUE_TAKE] = "_queue_take", [QUEUE_APPLY] = "_queue_apply",
     };
     vel_fields it;
     span value, method, args;

@@ -13,32 +13,25 @@
 #include "queue/events.h"
 #include "serve/protocol/message.h"
 
-typedef enum {
-    QUEUE_TIME, QUEUE_WAIT, QUEUE_PUT, QUEUE_CLAIM, QUEUE_TAKE, QUEUE_CHANGE, QUEUE_RENEW,
-    QUEUE_APPLY, QUEUE_VERBS
-} queue_verb;
+typedef enum { QUEUE_TIME, QUEUE_WAIT, QUEUE_PUT, QUEUE_TAKE, QUEUE_APPLY, QUEUE_VERBS } queue_verb;
 
 /* All pointers are into the payload. */
 typedef struct {
     queue_verb verb;
     size_t size;  /* of the payload */
     named_collection collection;
-    claim_options claim;  /* QUEUE_CLAIM and QUEUE_TAKE; QUEUE_WAIT has only `topics` */
+    claim_options claim;  /* of QUEUE_TAKE; QUEUE_WAIT has only `topics` */
     int64_t duration;     /* of QUEUE_WAIT, in ns; adding it to a time cannot overflow */
     job_event event;      /* of the other writes */
     message_list jobs;    /* of that event: at least one, for queue_job_read */
 } queue_request;
 
 VEL_INLINE bool queue_request_writes(const queue_request *r) { return r->verb >= QUEUE_PUT; }
-/* The verb whose form its jobs have. */
-VEL_INLINE queue_verb queue_jobs_verb(const queue_request *r) {
-    return r->event.kind == EVENT_RENEW ? QUEUE_RENEW : r->verb;
-}
 
 /* Both return false to decline. */
 bool queue_request_read(const uint8_t *data, size_t size, queue_request *out);
-/* Read the next job. Its `fields` are a value of the message, which need not be valid. Requires:
- * jobs->left is not 0. */
-bool queue_job_read(queue_verb verb, message_list *jobs, job_target *out);
+/* Read the next job of an event. Its `fields` are a value of the message, which need not be valid.
+ * Requires: jobs->left is not 0. */
+bool queue_job_read(job_event_kind event, message_list *jobs, job_target *out);
 
 #endif

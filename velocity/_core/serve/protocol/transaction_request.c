@@ -93,9 +93,7 @@ bool transaction_request_read(const uint8_t *data, size_t size, transaction_requ
         !(read_field(&it, "collection", &value) &&
           read_collection(value, &out->operation.collection)))
         return false;
-    out->returns_unmet = commits && it.left == 2;
-    if (out->returns_unmet && !(read_field(&it, "unmet", &value) && *value.at == TAG_TRUE))
-        return false;
+    if (commits && !(read_field(&it, "unmet", &value) && *value.at == TAG_TRUE)) return false;
     if (!read_field(&it, "args", &args) || it.left) return false;
     if (commits) {
         out->call = TRANSACTION_COMMIT;

@@ -25,7 +25,6 @@ typedef struct {
 typedef struct {
     transaction_call call;
     size_t size;                      /* of the payload */
-    bool returns_unmet;               /* an unmet condition of the commit is a result */
     message_list operations;          /* TRANSACTION_COMMIT: at least one */
     transaction_operation operation;  /* otherwise; TRANSACTION_COUNT sets only its collection */
 } transaction_request;

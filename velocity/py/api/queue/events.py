@@ -4,7 +4,6 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from velocity._core.errors import QueryError
-from velocity.py.api.queue.arguments import FOREVER, UNSET
 
 # RETURN is a release that keeps the job's position, and UNCLAIM one that also applies after the
 # lease has ended. Those before CANCEL require the claim's token.
@@ -22,7 +21,7 @@ class Event(NamedTuple):
 
     Attributes:
         duration: The time to keep a done job, the length of a lease, or a delay. With RETURN,
-            clients of 0.3.0 may send a number of uncounted claims, after which the lease ends
+            an old Raft entry may have a number of uncounted claims, after which the lease ends
             instead.
         backoff: The first delay of a retry whose duration is UNSET, unless the queue has its own.
             With EXTEND, unless it is 0: a new time limit from now, instead of a lease.
@@ -43,21 +42,3 @@ def events_of(kind: int, jobs: Targets, duration: int, backoff: int) -> list[tup
     if kind == RENEW:
         return [(id, Event(kind, token, lease)) for id, token, lease in jobs]
     return [(id, Event(kind, token, duration, backoff, fields)) for id, token, fields in jobs]
-
-
-def meaning_of_change(fields: Mapping[str, Any] | None, delay: int, ttl: int) -> tuple[int, int]:
-    """Return the kind and the duration of the event that a client of 0.2.0 sends as a change."""
-    if fields is None:
-        return DONE, 0
-    if (state := fields.get("state")) == "done":
-        return DONE, ttl or FOREVER
-    if state == "dead":
-        return FAIL, 0
-    if "attempts" in fields:
-        return RELEASE, 0
-    return (EXTEND, delay) if state is None else (RETRY, delay or UNSET)
-
-
-def needs_current_rules(kind: int, duration: int, backoff: int) -> bool:
-    """Whether the core of 0.3.0 would ignore a release's delay or an extension's time limit."""
-    return (kind == RELEASE and duration > 0) or (kind == EXTEND and backoff > 0)

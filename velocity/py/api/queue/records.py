@@ -23,7 +23,7 @@ class ClaimRequest(NamedTuple):
         max_attempts: 0 for no limit, or UNSET for that of the queue.
         resent: Return the jobs that are held with the token, if there are any. If the first
             attempt is still in flight, its jobs return when their leases end.
-        worker: Empty for a client of 0.2.0.
+        worker: The host and the process that claims.
         checks_schedules: Claim nothing if a schedule is due.
     """
 
@@ -32,8 +32,8 @@ class ClaimRequest(NamedTuple):
     lease: int
     max_attempts: int
     token: int
-    resent: bool = False
-    worker: str = ""
+    resent: bool
+    worker: str
     checks_schedules: bool = True
 
 
@@ -46,16 +46,12 @@ class Claimed(NamedTuple):
     priority: Any
     attempts: int
     fence: int
-    key: str | None = None
+    key: str | None
 
     @classmethod
     def of(cls, job: Document) -> Claimed:
         given = job.get("topic"), job.get("body"), job.get("priority")
         return cls(job.id, *given, job["attempts"], job["claimed"] + job["claims"], job.get("key"))
-
-    def without_key(self) -> list[Any]:
-        """Return the wire form for a client of 0.2.0."""
-        return [self.id, self.topic, self.body, self.priority, self.attempts, self.fence]
 
 
 class Taken(NamedTuple):
@@ -67,12 +63,10 @@ class Taken(NamedTuple):
     jobs: Sequence[Claimed]
 
     @classmethod
-    def from_wire(cls, result: list[Any] | None, request: ClaimRequest) -> Taken | None:
-        """None stands for a schedule that is due. A client of 0.2.0 gets no terms and no keys."""
+    def from_wire(cls, result: list[Any] | None) -> Taken | None:
+        """None stands for a schedule that is due."""
         if not result:
             return None if result is None else NOTHING_TAKEN
-        if not request.worker:
-            return cls(request.lease, 0, 0, [Claimed(*job) for job in result])
         lease, time_limit, keep, *jobs = result
         return tuple.__new__(cls, (lease, time_limit, keep, [*map(_claimed_from_wire, jobs)]))
 

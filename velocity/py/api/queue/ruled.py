@@ -1,11 +1,8 @@
 """RuledJobStore: what the queues with rules have in common."""
 
-from collections.abc import Sequence
-
 from velocity.py.api.queue.arguments import SECOND, UNSET
 from velocity.py.api.queue.events import RENEW
 from velocity.py.api.queue.records import Claimed, ClaimRequest, Taken
-from velocity.py.api.queue.schedules import enqueue_due
 from velocity.py.api.queue.settings import stored_settings
 from velocity.py.api.queue.store import JobStore
 from velocity.py.config.values import QUEUE_LEASE
@@ -15,13 +12,6 @@ class RuledJobStore(JobStore):
     """A subclass implements `enable`, `put`, `take` and `apply`."""
 
     has_rules = True
-
-    def claim(self, request: ClaimRequest) -> Sequence[Claimed]:
-        """Only a client of 0.2.0 makes this call, and it knows no schedules."""
-        if (taken := self.take(request)) is None:
-            enqueue_due(self)
-            taken = self.take(request._replace(checks_schedules=False))
-        return taken.jobs if taken else []
 
     def _taken_before(self, request: ClaimRequest) -> Taken | None:
         """Return the jobs that are held with the token of a resent claim, or None."""

@@ -12,8 +12,6 @@ if TYPE_CHECKING:
 
 
 def serve_call(store: JobStore, verb: str, args: Sequence[Any]) -> Any:
-    if verb == "claim":
-        return [job.without_key() for job in store.claim(ClaimRequest(*args))]
     if verb == "take":
         taken = store.take(ClaimRequest(*args))
         return None if taken is None else taken.to_wire()

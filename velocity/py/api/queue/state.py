@@ -213,7 +213,7 @@ class QueueState(QueueStateBase):
         """Give the next turns now. The core's gradual sweep would let lower priorities go first."""
         self.store.review_keys()
         request = ClaimRequest(
-            [], 0, 0, 0, new_token(), worker=self._worker, checks_schedules=False
+            [], 0, 0, 0, new_token(), False, self._worker, checks_schedules=False
         )
         with suppress(VelocityError):  # the caller's write has succeeded, and later claims do this
             self.store.take(request)

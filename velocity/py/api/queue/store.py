@@ -31,7 +31,7 @@ from velocity.py.api.methods import METHODS
 from velocity.py.api.queue import events
 from velocity.py.api.queue.arguments import SECOND, UNSET
 from velocity.py.api.queue.documents import BLOCKED, DUE_FIELDS, ORDER, TIMED, ready_in
-from velocity.py.api.queue.events import Event, events_of, meaning_of_change
+from velocity.py.api.queue.events import Event, events_of
 from velocity.py.api.queue.info import lease_end
 from velocity.py.api.queue.records import Claimed, ClaimRequest, Taken, Write
 from velocity.py.api.queue.transitions import (
@@ -64,7 +64,7 @@ class JobStore:
     """Thread-safe."""
 
     wait_slice = 30.0  # the longest single wait, in seconds
-    has_rules = False  # a client learns only from each call whether its server has them
+    has_rules = False
     commits_in_client = False  # whether it has rules, but its backend does not know them
     has_schedules = False  # whether this process has seen one
 
@@ -78,8 +78,8 @@ class JobStore:
     def enable(self, feature: str, keys: bool) -> None:
         """Prepare the queue for rules, and for `keys`. Idempotent."""
         raise ConfigError(
-            f"{feature} requires VelocityDB's own engine, of a release after 0.2.0, or MongoDB. "
-            "Other storage backends do not support it"
+            f"{feature} requires VelocityDB's own engine or MongoDB. Other storage backends do not "
+            "support it"
         )
 
     # --- for a store whose clients enforce the rules ---
@@ -137,10 +137,10 @@ class JobStore:
             request = request._replace(lease=QUEUE_LEASE * SECOND)
         if request.max_attempts == UNSET:
             request = request._replace(max_attempts=int(QUEUE_ATTEMPTS))
-        return Taken(request.lease, 0, 0, self.claim(request))
+        return Taken(request.lease, 0, 0, self._claim(request))
 
-    def claim(self, request: ClaimRequest) -> Sequence[Claimed]:
-        """The form of `take` in 0.2.0, whose request has nothing that is UNSET."""
+    def _claim(self, request: ClaimRequest) -> Sequence[Claimed]:
+        """Claim the jobs of a request that has nothing UNSET."""
         if request.resent and (before := self._claimed_with(request.token, request.lease)):
             return before
         self._promote()
@@ -148,7 +148,7 @@ class JobStore:
             "state": "held",
             "max_attempts": request.max_attempts,
             "token": request.token,
-            "worker": request.worker or None,
+            "worker": request.worker,
         }
         claimed: list[Claimed] = []
         size = 0
@@ -174,12 +174,9 @@ class JobStore:
                 "$inc": {"attempts": 1, "claims": 1},
                 "$max": {"claimed": now},
             }
-            job = self._update_first(ready_in(topics), update)
+            job = self.jobs.find_one_and_update(ready_in(topics), update, ORDER)
             if job is None or job.expires is None or self._apply(self._without_expiry(job)):
                 return job
-
-    def _update_first(self, filter: dict[str, Any], update: dict[str, Any]) -> Document | None:
-        return self.jobs.find_one_and_update(filter, update, ORDER)
 
     def _without_expiry(self, job: Document, **changes: Any) -> Write:
         return Write("replace", self.jobs, job.id, {**job.to_dict(), **changes}, None, job._stamp)
@@ -213,17 +210,6 @@ class JobStore:
     def apply(self, event: int, jobs: events.Targets, duration: int, backoff: int) -> list[bool]:
         """Return for each job whether the event has applied to it. `Event` has the arguments."""
         return [self._apply_event(*each) for each in events_of(event, jobs, duration, backoff)]
-
-    def change(
-        self, id: str, token: int, fields: Mapping[str, Any] | None, delay: int, ttl: int
-    ) -> bool:
-        """The form of `apply` in 0.2.0, whose fields imply the event."""
-        event, duration = meaning_of_change(fields, delay, ttl)
-        return self.apply(event, [[id, token, fields]], duration, 0)[0]
-
-    def renew(self, id: str, token: int, lease: int) -> bool:
-        """The form of the event RENEW in 0.2.0."""
-        return self.apply(events.RENEW, [[id, token, lease]], 0, 0)[0]
 
     def _apply_event(self, id: str, event: Event) -> bool:
         with self.jobs._attempts("the change of a job") as attempts:

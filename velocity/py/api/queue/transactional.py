@@ -13,7 +13,6 @@ from velocity._core.errors import (
     collection_dropped_error,
     lease_lost,
 )
-from velocity.py.api.backend import UNSUPPORTED
 from velocity.py.api.queue.arguments import SECOND, job_fields, own_id, timing
 from velocity.py.api.queue.events import DONE, Event
 from velocity.py.api.queue.job import Job, is_still_held
@@ -111,19 +110,14 @@ def is_committed(job: Job) -> bool:
 
 def commit(tx: Transaction, ops: list[Op], results: dict[Job, Any]) -> list[int]:
     """Apply the operations together with the completions and the deferred jobs."""
-    versions = None
     stores = [job._state.store for job in results] or [
         _store_of(tx, new.jobs) for new in tx._enqueued.values()
     ]
     if all(store.has_rules and not store.commits_in_client for store in stores):
         done = [_done_op(tx, job, result) for job, result in results.items()]
         enqueued = map(Enqueued.to_op, tx._enqueued.values())
-        try:
-            versions = tx._apply_validated([*ops, *done, *enqueued])
-        except QueryError as error:
-            if error.code != UNSUPPORTED:
-                raise
-    if versions is None:
+        versions = tx._apply_validated([*ops, *done, *enqueued])
+    else:
         versions = _commit_conditionally(tx, ops, results)
     for job in results:
         job._ended(True)

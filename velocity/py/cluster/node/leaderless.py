@@ -15,7 +15,7 @@ from velocity.py.cluster.raft.consensus import Consensus
 from velocity.py.wire.values import decoded
 
 CONFIRMATIONS = 4  # consecutive checks, so that a node that was paused first reads its messages
-_REPEATED = {VERBS[verb].wire for verb in ("take", "apply", "renew")}
+_REPEATED = {VERBS[verb].wire for verb in ("take", "apply")}
 
 
 class Leaderless:

@@ -124,8 +124,6 @@ def _written_by(call: dict[str, Any]) -> set[str]:
 def _shortest_lease(call: dict[str, Any]) -> float:
     """Return it in ns, of those that a call prolongs. `Job.extend` may come at the last moment."""
     method, args = call["method"], call["args"]
-    if method == VERBS["renew"].wire:
-        return float(args[2])
     event = args[0] if method == VERBS["apply"].wire else None
     if event == RENEW:
         return float(min(lease for _, _, lease in args[1]))

@@ -4,7 +4,7 @@ The core executes them (queue/replicated.h). A call may write several batches, e
 own and with the call's progress in its marker.
 """
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from velocity._core.engine import (
@@ -30,13 +30,14 @@ from velocity.py.rpc.session import handle_of
 QUICK_JOBS = 1024  # limit on an entry that is applied within a tick
 PART_WRITES = 1 << 19  # a part of EFFECTS has fewer
 _SETTINGS = SETTINGS.encode()
-QUEUE_CALLS = {
+QUEUE_CALLS: dict[str, Callable[..., Any]] = {
     VERBS["enable"].wire: lambda queue: mark_rules(queue.jobs),
     VERBS["take"].wire: lambda queue, *request: queue.claim_jobs(request),
-    **{
-        VERBS[verb].wire: getattr(ReplicaQueue, verb)
-        for verb in ("put", "apply", "change", "renew")
-    },
+    VERBS["put"].wire: ReplicaQueue.put,
+    VERBS["apply"].wire: ReplicaQueue.apply,
+    # No node proposes these, but an old log may have them.
+    "_queue_change": ReplicaQueue.change,
+    "_queue_renew": ReplicaQueue.renew,
 }
 
 

@@ -5,11 +5,9 @@ from contextlib import nullcontext, suppress
 from typing import Any
 
 from velocity._core.errors import NotFoundError
-from velocity.py.api.backend import no_queue_rules
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import Method
 from velocity.py.cluster.node.admission import headroom
-from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.writes.writer import Writer
 from velocity.py.rpc.session import handle_of
 
@@ -23,8 +21,6 @@ def has_jobs(ops: Ops) -> bool:
 def commit_jobs(writer: Writer, method: Method, ops: Ops) -> list[int]:
     """Commit operations for which `has_jobs` holds."""
     proposer = writer.proposer
-    if not proposer.reaches(capabilities.QUEUE_OPERATIONS):
-        raise no_queue_rules()
     done = [(kind, *rest) for kind, *rest in ops if kind == "done"]
     leases = proposer.node.replica.reading(lambda db: list(_lease_deletes(db, done)))
     with headroom() if done else nullcontext():

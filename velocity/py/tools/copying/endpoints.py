@@ -6,7 +6,7 @@ import time
 from contextlib import AbstractContextManager, nullcontext, suppress
 from typing import Any
 
-from velocity._core.errors import ConfigError, PermissionDeniedError, QueryError
+from velocity._core.errors import ConfigError, PermissionDeniedError
 from velocity.py.api.connect import connect
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.open import open
@@ -15,7 +15,6 @@ from velocity.py.embedded.backend import EmbeddedBackend
 from velocity.py.embedded.opening import OtherSettingsError
 from velocity.py.shared.owner import SOCKET
 from velocity.py.wire.addresses import UNIX
-from velocity.py.wire.features import QUEUE_RULES
 
 TIMEOUT = 60.0  # seconds; a bulk write on a busy server takes longer than a typical call
 CACHE_SIZE = 2  # MiB; a pass reads each document once
@@ -78,11 +77,7 @@ def is_node(db: VelocityDB) -> bool:
 
 
 def supports_queue_rules(db: VelocityDB) -> bool:
-    backend = db._backend
-    if isinstance(backend, RemoteBackend):
-        backend.pool.keep(connection := backend.pool.take())
-        return QUEUE_RULES in connection.server_info.features
-    return bool(getattr(backend, "has_queue_rules", False))
+    return bool(getattr(db._backend, "has_queue_rules", False))
 
 
 def _cluster_id(db: VelocityDB) -> int:
@@ -90,7 +85,7 @@ def _cluster_id(db: VelocityDB) -> int:
     backend = db._backend
     known = backend.pool._cluster.known if isinstance(backend, RemoteBackend) else None
     id, deadline = known.cluster if known else 0, time.monotonic() + FORMING
-    with suppress(PermissionDeniedError, QueryError):  # an earlier release lacks the call
+    with suppress(PermissionDeniedError):
         while not id and not (id := db.cluster._ask("number")) and time.monotonic() < deadline:
             time.sleep(POLL)
     return id

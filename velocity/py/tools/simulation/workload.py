@@ -15,7 +15,6 @@ LEVELS = {JOBS: "strong", LOCKS: "quorum", SCRATCH: "strong"}
 
 # The methods of the table that are not drawn, and why.
 EXEMPT = {
-    "scan_bounds": "a step of scan",
     "scan_page": "a step of scan",
     "backfill": "a step of fill_defaults",
     "first_match": "a step of a typed claim",
