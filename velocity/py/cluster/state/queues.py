@@ -30,7 +30,7 @@ from velocity.py.rpc.session import handle_of
 QUICK_JOBS = 1024  # limit on an entry that is applied within a tick
 PART_WRITES = 1 << 19  # a part of EFFECTS has fewer
 _SETTINGS = SETTINGS.encode()
-QUEUE_CALLS: dict[str, Callable[..., Any]] = {
+QUEUE_CALLS: dict[str | None, Callable[..., Any]] = {
     VERBS["enable"].wire: lambda queue: mark_rules(queue.jobs),
     VERBS["take"].wire: lambda queue, *request: queue.claim_jobs(request),
     VERBS["put"].wire: ReplicaQueue.put,
