@@ -10,7 +10,6 @@ from support.cluster.clusters import Cluster
 from support.threads import repeating
 from support.waiting import DEADLINE, eventually
 from velocity import BatchOperation
-from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.raft.entries import CallBatch
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.state.replica import Replica
@@ -40,12 +39,6 @@ def proposer_of(db):
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
     with Cluster(tmp_path_factory.mktemp("nodes"), timeout=DEADLINE) as cluster:
-        eventually(
-            lambda: all(
-                proposer_of(db).supports(capabilities.FILTERED_WRITES)
-                for db in cluster.nodes.values()
-            )
-        )
         yield cluster
 
 

@@ -8,7 +8,6 @@ import pytest
 import velocity
 from support.cluster.clusters import Cluster
 from support.waiting import DEADLINE, eventually
-from velocity.py.cluster.raft.capabilities import LISTENER_REPORTS
 from velocity.py.cluster.raft.fanout import LISTENING_HEARTBEATS
 from velocity.py.cluster.raft.messages import Kind
 
@@ -29,7 +28,6 @@ class Roles:
         self.leader.create_collection("loose", consistency="eventual")
         self.follower.list_collections()
         self.sent, consensus = [], self.leader._backend.node._consensus
-        eventually(lambda: LISTENER_REPORTS.is_in(consensus.machine.members.version))
         send, self.send_entries = consensus.send, consensus.send_entries
         self.announcements = 0  # messages with only the commit index, other than heartbeats
 

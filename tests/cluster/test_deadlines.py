@@ -13,6 +13,7 @@ import velocity.aio
 from support.cluster.clusters import ROOT, Cluster
 from support.cluster.deployment import retried
 from support.cluster.nodes import Nodes
+from support.cluster.raft_logs import stored
 from support.pauses import paused_raft
 from support.waiting import DEADLINE, eventually, run_async
 from velocity import QueryTimeoutError, UnavailableError
@@ -170,7 +171,6 @@ def test_tasks_settle_writes_that_share_a_connection(nodes):
 def test_fences_neither_fail_nor_repeat_the_other_writes_of_a_node(tmp_path):
     with Cluster(tmp_path, 2, timeout=DEADLINE) as cluster, ThreadPoolExecutor() as pool:
         nodes = list(cluster.nodes.values())
-        eventually(lambda: nodes[0]._backend.node.replica.members.version >= 3)
         nodes[0].create_collection("accounts", consistency="strong").put("a", {"balance": 0})
         writes = [pool.submit(increment, db["accounts"]) for db in nodes * 300]
         for db, other in list(permutations(nodes)) * 20:
@@ -217,7 +217,6 @@ def test_ticket_covers_every_attempt_and_no_completed_step(tmp_path):
     with Cluster(tmp_path, 1, timeout=DEADLINE) as cluster:
         db = cluster.nodes["n1"]
         replica = db._backend.node.replica
-        eventually(lambda: replica.members.version >= 3)
         db.cluster.settle(error)
         db.cluster.settle(partial)
         assert list(map(replica.count_fences, (1, 2))) == [1, 1]
@@ -303,7 +302,6 @@ def test_snapshot_ends_a_cursor_but_not_a_scan(nodes):
 def test_write_in_the_process_of_a_node_can_be_settled(tmp_path):
     with Cluster(tmp_path, 2, timeout=PATIENT) as cluster:
         db, other = cluster.nodes.values()
-        eventually(lambda: db._backend.node.replica.members.version >= 3)
         c = db.create_collection("c", consistency="strong")
         with paused_raft(other._backend.node), pytest.raises(UnavailableError) as caught:
             c.put_many([("a", {})], timeout=0.5)
@@ -345,9 +343,9 @@ def test_short_deadline_does_not_fail_the_other_calls_of_its_entry(tmp_path):
 
 
 @pytest.mark.slow
-def test_settle_requires_a_ticket_and_an_upgraded_cluster(tmp_path):
+def test_settle_requires_a_ticket(tmp_path):
     with Nodes(tmp_path) as nodes:
-        nodes.start("n1", speaks=(1, 2))
+        nodes.start("n1")
         with nodes.connect() as db:
             db.cluster.settle(UnavailableError("down", "not-applied"))
             with pytest.raises(velocity.ConfigError, match="without a ticket"):
@@ -355,8 +353,6 @@ def test_settle_requires_a_ticket_and_an_upgraded_cluster(tmp_path):
             for ticket in ("1-0", ticket_for(1 << 63), ticket_for(1) + "0"):
                 with pytest.raises(velocity.QueryError, match="or its ticket"):
                     db.cluster.settle(ticket)
-            with pytest.raises(velocity.ConfigError, match="Finish the upgrade"):
-                db.cluster.settle(ticket_for(1))
 
 
 @pytest.mark.parametrize("time", [10**9, 4 * 10**18])
@@ -365,15 +361,13 @@ def test_deadline_follows_the_clock_of_the_leader(time):
     for remaining, deadline in [(2, time + 2 * 10**9), (-1, time - 10**9), (1e300, NO_DEADLINE)]:
         stamped = unpack(with_time(pack(batch), time, remaining))
         assert stamped == batch._replace(time=time, deadline=deadline)
-    old = batch._replace(version=2, fences=0)
-    assert unpack(with_time(pack(old), time, -1)) == old._replace(time=time)
 
 
 def is_applied(path, batch):
     """Restart a replica, and give it one more entry."""
     applied = []
     with closing(Replica(str(path), {}, MEMBERS, 1, lambda *each: applied.append(each))) as replica:
-        replica.apply(replica.applied[0] + 1, 1, unpack(pack(batch)), MEMBERS)
+        replica.apply(replica.applied[0] + 1, 1, unpack(stored(batch)), MEMBERS)
     return bool(applied)
 
 

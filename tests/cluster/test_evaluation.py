@@ -26,8 +26,6 @@ DRAW = [{"$set": {"lot": {"$rand": {}}, "seen": "$$NOW"}}]
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
     with Cluster(tmp_path_factory.mktemp("nodes"), timeout=DEADLINE) as cluster:
-        nodes = [db._backend.node for db in cluster.nodes.values()]
-        eventually(lambda: all(node.replica.members.version > 2 for node in nodes))
         yield cluster
 
 
@@ -253,21 +251,6 @@ def test_effects_may_be_larger_than_an_entry(cluster, handles):
     assert handles[1].update_where({}, large, limit=10) == 10
     assert [job.version for job in handles[2].scan()] == [2] * 10
     assert not list(cluster.nodes["n2"]._backend.node.replica.db[REPLICA_META].scan(prefix="part/"))
-
-
-def test_writes_work_before_all_nodes_support_protocol_version_2(tmp_path):
-    cluster = Cluster(tmp_path, timeout=DEADLINE)
-    with closing(cluster.start("n1")) as db, closing(cluster.start("n2")):
-        jobs = db.create_collection("jobs", consistency="strong")
-        assert db._backend.node.replica.members.version == 1  # n3 has never connected
-
-        def write():
-            assert jobs.find_one_and_update({"n": 1}, {"$set": WAITING}, upsert=True)["n"] == 1
-            assert jobs.find_one_and_update(WAITING, RUN)["state"] == "running"
-            assert jobs.update_where({}, DRAW) == 1
-
-        assert logged(cluster, write)[1] == ["find_one_and_update", "_apply", "_apply"]
-        cluster.agree()
 
 
 @pytest.mark.slow

@@ -116,7 +116,7 @@ def test_interrupted_write_is_withdrawn(tmp_path):
 
 
 def test_transport_discards_proposals_that_wait_for_a_connection():
-    transport = Transport("n1", None, lambda peer: {}, lambda peer, answer: 2, print, lambda: None)
+    transport = Transport("n1", None, lambda peer: {}, print, print, lambda: None)
     with closing(transport), socket.create_server(("127.0.0.1", 0)) as listener:
         transport.set_peers({"n2": [f"127.0.0.1:{listener.getsockname()[1]}"]})
         with closing(FramedSocket(accept(listener))) as channel:

@@ -18,8 +18,8 @@ from velocity.py.api.methods import METHODS
 from velocity.py.api.queue.documents import INDEXES, KEY_INDEX, SETTINGS
 from velocity.py.api.reads.watch import SLICE
 from velocity.py.cluster.raft import entries
-from velocity.py.cluster.raft.capabilities import NEWEST_VERSION
 from velocity.py.cluster.raft.members import Members
+from velocity.py.cluster.raft.versions import VERSION
 from velocity.py.cluster.state.checksum import Checksum
 from velocity.py.cluster.state.machine import DocumentStateMachine
 from velocity.py.cluster.state.outbox import Outbox
@@ -34,7 +34,7 @@ class Machine:
     """A node's state, to which this thread applies calls."""
 
     def __init__(self, directory):
-        self.members, self.index = Members(("n1", "n2"), version=NEWEST_VERSION), 1
+        self.members, self.index = Members(("n1", "n2"), version=VERSION), 1
         self.state = DocumentStateMachine(str(directory), {}, "n1", self.members, 1, self._applied)
 
     def _applied(self, batch, replies):
@@ -52,7 +52,7 @@ class Machine:
     def apply(self, *calls):
         self.index += 1
         batch = entries.CallBatch(1, self.index, self.index, time.time_ns(), list(calls))
-        data = entries.pack(batch._replace(version=NEWEST_VERSION))
+        data = entries.pack(batch._replace(version=VERSION))
         self.state.apply(self.index, 1, data, self.members)
         self.state.checksum()
 

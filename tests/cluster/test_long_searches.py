@@ -8,9 +8,8 @@ import pytest
 import velocity
 from support.cluster.clusters import Cluster
 from support.threads import repeating
-from support.waiting import DEADLINE, eventually
+from support.waiting import DEADLINE
 from velocity.py.cluster import replicated
-from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.state.collections import ReplicaCollection
 from velocity.py.cluster.writes import long_searches
 
@@ -21,8 +20,6 @@ READY, TAKE, VISIT = {"taken": False}, {"$set": {"taken": True}}, {"$inc": {"vis
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
     with Cluster(tmp_path_factory.mktemp("nodes"), timeout=DEADLINE) as cluster:
-        proposers = [db._backend.replicated.writer.proposer for db in cluster.nodes.values()]
-        eventually(lambda: all(it.supports(capabilities.CHECKSUM_CONDITIONS) for it in proposers))
         yield cluster
 
 

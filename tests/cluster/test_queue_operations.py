@@ -9,7 +9,6 @@ import pytest
 import velocity
 from support.cluster.clusters import Cluster
 from support.cluster.nodes import Nodes
-from support.queues import HOUR, LARGE, abandon, bodies, counted
 from support.threads import running
 from support.waiting import DEADLINE, eventually
 from velocity.py.api.queue.events import UNCLAIM
@@ -163,20 +162,3 @@ def test_the_jobs_that_follow_a_rejected_completion_are_released(queue):
     queue.jobs.create_index("result", unique=True, where={"state": "done"})
     run_worker(queue, 40, lambda job: job.body // 2)
     assert queue.counts() == {"delayed": 0, "ready": 0, "held": 0, "done": 20, "dead": 20}
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("version", [2, 3])
-def test_a_cluster_postpones_jobs_before_its_upgrade(tmp_path, version):
-    with Nodes(tmp_path) as nodes:
-        nodes.start("n1", speaks=(1, version))
-        with nodes.connect() as db:
-            queue = db.queue("jobs", lease=HOUR)
-            ids = queue.put_many(["small", LARGE])
-            assert all(job.release(delay=HOUR) for job in queue.claim_many(2))
-            assert queue.claim() is None and counted(queue) == {"delayed": 2}
-            for job in map(queue.get, ids):
-                assert job.attempts == 0
-                assert HOUR <= (job.due - job.started).total_seconds() < HOUR + DEADLINE
-            queue.put(LARGE)
-            assert not abandon(queue).release(delay=HOUR) and bodies(queue) == [LARGE]

@@ -18,8 +18,8 @@ from velocity.py.api.queue.documents import (
     SETTINGS,
     SLOT_INDEX,
 )
-from velocity.py.cluster.raft.capabilities import NEWEST_VERSION
 from velocity.py.cluster.raft.members import APPLIED, REPLICA_META
+from velocity.py.cluster.raft.versions import VERSION
 from velocity.py.cluster.state.replica import Failure
 
 JOBS = "jobs", 2
@@ -80,7 +80,7 @@ def draw_call(draw, seconds, documents):
 
 def replay(follower, log):
     """The cluster is upgraded in the course of the log. Return the checksum after each entry."""
-    return follower.apply(log[:UPGRADE], 3) | follower.apply(log, NEWEST_VERSION)
+    return follower.apply(log[:UPGRADE], 3) | follower.apply(log, VERSION)
 
 
 def record(reference, draw, has_due_index):
@@ -166,7 +166,7 @@ def take(count=1):
 def test_a_put_follows_the_jobs_of_a_commit_in_the_same_entry(follower):
     ops = [["enqueue", list(JOBS), f"{n}", keyed_job("k"), [0, 0], None] for n in range(9)]
     put = queue_call("_queue_put", [["9", keyed_job("k")]], 0, 0, 0)
-    follower.apply([first_entry(True), (1, [call("_apply", ops, on=None), put])], NEWEST_VERSION)
+    follower.apply([first_entry(True), (1, [call("_apply", ops, on=None), put])], VERSION)
     assert (
         "".join(job.id for job in follower.replica.db["jobs"].find({}, "sequence")) == "0123456789"
     )
@@ -177,9 +177,9 @@ def test_a_reader_at_a_later_time_does_not_change_the_rules(follower):
     settings = queue_call("put", SETTINGS, {"state": "settings", "lease": 5}, ttl=100)
     seconds, calls = first_entry(False)
     log = [(seconds, [*calls[:-1], settings]), (1, [take()])]
-    follower.apply(log[:1], NEWEST_VERSION)
+    follower.apply(log[:1], VERSION)
     JobWaiter(follower.replica.db["jobs"]).poll([])
-    follower.apply(log, NEWEST_VERSION)
+    follower.apply(log, VERSION)
     assert follower.replies[-1] == [5, 0, 0]
 
 
@@ -187,7 +187,7 @@ def test_a_job_that_cannot_be_unblocked_dies_alone(follower):
     unique = queue_call("create_index", "body", unique=True, where={"state": "ready"})
     jobs = [[key, keyed_job(key, body)] for key, body in zip("abc", "xxy")]
     follower.apply(
-        [first_entry(True), (1, [unique, queue_call("_queue_put", jobs, 0, 0, 0)])], NEWEST_VERSION
+        [first_entry(True), (1, [unique, queue_call("_queue_put", jobs, 0, 0, 0)])], VERSION
     )
     assert [job["state"] for job in follower.replica.db["jobs"].scan()] == [
         "ready",
@@ -206,11 +206,11 @@ def test_a_delayed_job_blocks_its_key_until_all_nodes_are_upgraded(follower):
     log = [first_entry(True), (1, calls), (2, [call("_expire", on=None)])]
     follower.apply(log[:2], 3)
     assert follower.replica.db["jobs"]["now"]["due"] == BLOCKED
-    follower.apply(log, NEWEST_VERSION)
+    follower.apply(log, VERSION)
     assert follower.replica.db["jobs"]["now"]["state"] == "ready"
 
 
-@pytest.mark.parametrize("version", [3, NEWEST_VERSION])
+@pytest.mark.parametrize("version", [3, VERSION])
 def test_a_claim_removes_the_expired_jobs_that_it_passes_once_upgraded(follower, version):
     job = {"topic": "t", "priority": 0, "attempts": 0, "body": None}
     expiring = queue_call("_queue_put", [["a", job], ["b", job]], 0, 0, SECOND)
@@ -239,12 +239,12 @@ def test_the_version_of_an_entry_selects_its_rules(follower, version, state):
 
 def test_long_calls_are_left_to_the_applying_thread(follower):
     def is_quick(call, is_by_id=False):
-        return follower.replica.queues.is_quick(call, NEWEST_VERSION, [] if is_by_id else [call])
+        return follower.replica.queues.is_quick(call, VERSION, [] if is_by_id else [call])
 
     put = queue_call("_queue_put", [["a", keyed_job("k", "x" * 20_000)]], 0, 0, 0)
     log = [first_entry(True), (1, [put, take()])]
-    follower.apply(log[:1], NEWEST_VERSION)
+    follower.apply(log[:1], VERSION)
     assert is_quick(take()) and not is_quick(take(5000))
     assert not is_quick(queue_call("update", SETTINGS, {"key_limit": 2}), is_by_id=True)
-    follower.apply(log, NEWEST_VERSION)
+    follower.apply(log, VERSION)
     assert not is_quick(take())

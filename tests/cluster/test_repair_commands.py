@@ -15,8 +15,6 @@ from velocity.py.tools.cli import main
 def cluster(tmp_path):
     with Cluster(tmp_path, timeout=30) as cluster:
         cluster.nodes["n1"].create_collection("jobs", consistency="strong").put("a", {"n": 1})
-        node = cluster.nodes["n1"]._backend.node
-        eventually(lambda: node.replica.members.version > 1)
         yield cluster
 
 

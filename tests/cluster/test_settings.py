@@ -6,7 +6,7 @@ import velocity
 from support.cluster.clusters import Cluster
 from support.waiting import DEADLINE, eventually
 from velocity.py.cluster.raft.members import Members
-from velocity.py.cluster.raft.settings import DEFAULTS, is_valid, settings_of, with_settings
+from velocity.py.cluster.raft.settings import DEFAULTS, is_valid, with_changes, with_settings
 
 
 def voters(db):
@@ -110,14 +110,14 @@ def test_health_warns_of_fewer_members_than_the_quorum_size(tmp_path):
         assert "quorum_size=2 exceeds the number of members (1)" in db.health().checks["settings"]
 
 
-def members_with(factors, recorded=None, version=3):
-    """A node whose factor is None runs a release that reports no settings."""
+def members_with(factors, recorded=None):
+    """A node whose factor is None has not started yet."""
     info = {
         f"n{n}": {"settings": {**DEFAULTS, "replication_factor": factor}} if factor else {}
         for n, factor in enumerate(factors)
     }
     settings = {**DEFAULTS, "replication_factor": recorded} if recorded else {}
-    return Members(tuple(info), info=info, version=version, settings=settings)
+    return Members(tuple(info), info=info, settings=settings)
 
 
 @pytest.mark.parametrize(
@@ -137,10 +137,12 @@ def test_the_recorded_replication_factor(recorded, before, after, expected):
     assert found.settings["replication_factor"] == expected
 
 
-def test_a_mixed_cluster_records_nothing_and_keeps_its_voters():
-    mixed = members_with([3, None, None, None, None], version=2)
-    assert with_settings(mixed, mixed) == mixed
-    assert settings_of(mixed)["replication_factor"] == 5
+def test_settings_are_recorded_without_the_absent_members_which_then_change_nothing():
+    first = with_settings(Members(), members_with([5, 5, None]))
+    assert first.settings["replication_factor"] == 5
+    configured = with_changes(first, {"replication_factor": 7})
+    complete = configured._replace(info=members_with([5, 5, 5]).info)
+    assert with_settings(configured, complete).settings["replication_factor"] == 7
 
 
 @pytest.mark.parametrize("reported", [None, 5, "text", [], {}, {**DEFAULTS, "quorum_size": [1]}])

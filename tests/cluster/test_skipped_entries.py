@@ -15,9 +15,9 @@ from support.cluster.raft_logs import UNKNOWN_CALL, append, calls_on, entry_of
 from support.faults import fault
 from support.waiting import DEADLINE
 from velocity.py.api.methods import MERGE
-from velocity.py.cluster.raft.capabilities import NEWEST_VERSION
 from velocity.py.cluster.raft.log import DATA
 from velocity.py.cluster.raft.members import CONFIGURATION
+from velocity.py.cluster.raft.versions import VERSION
 from velocity.py.cluster.recover import recover
 from velocity.py.cluster.skipped import Skipping
 from velocity.py.embedded import indexes
@@ -77,7 +77,7 @@ def saved(node):
     return [base64.b64decode(json.loads(line)["data"]) for line in lines]
 
 
-@pytest.mark.parametrize(("command", "version"), list(zip(COMMANDS, [NEWEST_VERSION, 2, 1])))
+@pytest.mark.parametrize(("command", "version"), list(zip(COMMANDS, [VERSION, 2, 1])))
 def test_only_the_bad_calls_are_skipped(node, call, count, capsys, command, version):
     bad = [
         UNKNOWN_CALL,

@@ -7,7 +7,7 @@ import pytest
 
 import velocity
 from support.cluster.followers import MEMBERS, SECOND, THEN, Follower, call, create
-from velocity.py.cluster.raft.capabilities import NEWEST_VERSION
+from velocity.py.cluster.raft.versions import VERSION
 from velocity.py.cluster.state.replica import Failure
 from velocity.py.cluster.state.steps import Progress, Stage
 from velocity.py.cluster.writes.steps import removal_of
@@ -17,7 +17,7 @@ pytestmark = pytest.mark.slow
 COUNT = 10_000  # documents; several steps of a build
 SUSPECTS = 300  # invalid writes, which are more than a check remembers
 NAMED = "jobs", 2
-CURRENT = MEMBERS._replace(version=NEWEST_VERSION)
+CURRENT = MEMBERS._replace(version=VERSION)
 NOTHING = call("_expire", on=None)
 
 
@@ -42,7 +42,7 @@ def schema_calls(schema):
 
 
 def apply(follower, log):
-    return follower.apply(log, NEWEST_VERSION, CURRENT)
+    return follower.apply(log, VERSION, CURRENT)
 
 
 def random_schema(draw):

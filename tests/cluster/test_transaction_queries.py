@@ -1,14 +1,14 @@
 """A transaction's queries hold when its entry is applied, and its commit finishes beside writers."""
 
 import re
-from contextlib import closing, nullcontext
+from contextlib import nullcontext
 
 import pytest
 
 import velocity
 from support.cluster.clusters import Cluster
 from support.threads import repeating, run_threads
-from support.waiting import DEADLINE, eventually
+from support.waiting import DEADLINE
 
 OPEN, PATTERN = {"state": "open"}, {"state": re.compile("^op")}
 READS = {
@@ -29,7 +29,6 @@ WRITES = {
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
     with Cluster(tmp_path_factory.mktemp("nodes"), timeout=DEADLINE) as cluster:
-        eventually(lambda: cluster.nodes["n1"]._backend.node.replica.members.version >= 3)
         cluster.nodes["n1"].create_collection("c", consistency="strong")
         yield cluster
 
@@ -111,12 +110,3 @@ def test_a_commit_in_parts_reserves_the_sequences_of_its_jobs(cluster, other):
         tx.count("c", OPEN)
         ids = [tx.enqueue(queue, "x" * 15_000, key="k") for _ in range(40)]
     assert db._backend.node.replica._clock >= queue.jobs[ids[-1]]["sequence"]
-
-
-def test_queries_are_rejected_until_all_nodes_are_upgraded(tmp_path):
-    cluster = Cluster(tmp_path, timeout=DEADLINE)
-    with closing(cluster.start("n1")) as db, closing(cluster.start("n2")):
-        collection = db.create_collection("c", consistency="strong")
-        with pytest.raises(velocity.ConsistencyError, match="Upgrade"), db.transaction() as tx:
-            tx.put("c", "a", {"n": tx.count("c")})
-        assert not len(collection)

@@ -7,7 +7,6 @@ import pytest
 
 import velocity
 from support.cluster.clusters import Cluster
-from support.cluster.nodes import Nodes
 from support.pauses import paused
 from support.waiting import DEADLINE
 from velocity.py.cluster.recover import recover
@@ -80,24 +79,6 @@ def test_an_older_directory_resumes_only_the_positions_that_it_has(tmp_path, rec
     with only_node(tmp_path / "image") as db:
         check_resumes(db, shared + write(db, 30))
         check_lost(db, lost)
-
-
-def test_numbers_resume_on_every_node_during_and_after_an_upgrade(tmp_path):
-    names, issued = ("n1", "n2", "n3"), []
-    with Nodes(tmp_path) as nodes:
-        for name in names:
-            nodes.start(name, None if name == "n1" else "n1", speaks=(1, 2))
-        for name in (*names, "n1"):
-            with nodes.connect() as db:
-                issued += write(db, 3)
-            nodes.stop(name)
-            nodes.start(name)
-        with nodes.connect() as db:
-            issued += write(db, 3)
-        assert issued[1] - issued[0] >= 1 << 20 > issued[-1] - issued[-2]
-        for name in names:
-            with velocity.connect(nodes.address(name), timeout=DEADLINE) as db:
-                check_resumes(db, issued)
 
 
 def test_a_stream_leaves_a_node_whose_disk_hangs(tmp_path):

@@ -135,8 +135,8 @@ def test_snapshot_applies_deletes_and_keeps_unsent_writes(pair):
     assert len(two.db.clock_records(NAME)) == 0
     two.merger.watermarks = {"a": one.merger.watermarks["a"]}
     one.write("late", 1)
-    chunks = one.snapshot_sink(True)
-    chunks.extend(two.snapshot(True))
+    chunks = one.snapshot_sink()
+    chunks.extend(two.snapshot())
     one.install_snapshot(chunks)
     assert set(one.values()) == {"kept", "late"}
     pair.send(one, [one, two])
@@ -148,8 +148,8 @@ def test_second_snapshot_keeps_writes_that_the_first_had_ahead_of_the_log():
     one, two, three = world.nodes
     try:
         one.write("x", 1)
-        two.install_snapshot(one.snapshot(True))
-        two.install_snapshot(three.snapshot(True))
+        two.install_snapshot(one.snapshot())
+        two.install_snapshot(three.snapshot())
         world.send(one, world.nodes)
         assert two.values() == three.values() == {"x": (1, 1)}
     finally:

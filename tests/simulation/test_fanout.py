@@ -100,15 +100,6 @@ def test_a_follower_gets_the_commit_index_soon_while_it_has_listeners():
         assert world.applied_by_all() == has_listeners
 
 
-def test_followers_of_an_older_protocol_version_may_have_listeners():
-    world = Rapid(3, 4).start()
-    assert world.members.version == 3
-    world.rest()
-    world.put("n1")
-    world.go(2 * DELAY)
-    assert world.applied_by_all()
-
-
 def test_a_forwarded_write_and_a_read_get_the_commit_index_at_once():
     world = Rapid(3, 1).start()
     world.rest()

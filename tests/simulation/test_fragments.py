@@ -15,8 +15,6 @@ class Pair:
         self.world, self.link, self.arrived, self.sent = World(2, 0), [], [], 0
         self.nodes = {name: site.node for name, site in self.world.sites.items()}
         for name, node in self.nodes.items():
-            index, members = node.log.configurations[-1]
-            node.log.configurations[-1] = index, members._replace(version=3)
             node.send = lambda to, message, name=name: self._send(name, to, message)
             node.HANDLERS = node.HANDLERS | {
                 Kind.PROPOSE: lambda *it: self.arrived.append(it[2]["data"])

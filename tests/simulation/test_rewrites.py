@@ -54,7 +54,7 @@ def run(seed):
             node.restart()
             node.call, node.index = None, 0
         elif roll < 0.16 and other.applied > node.applied:
-            node.install_snapshot(other.snapshot(True))
+            node.install_snapshot(other.snapshot())
         elif roll < 0.3:
             node.merger.collect_garbage(MEMBERS.all)
         elif roll < 0.5:

@@ -56,8 +56,8 @@ def test_the_log_is_retained_while_a_snapshot_is_created(stage):
     away, machine = outrun(stage), stage.sites["n1"].machine
     create, ready_at, begun = machine.snapshot, stage.now + 5, []
 
-    def create_slowly(streamed):
-        begun.append(snapshot := create(streamed))
+    def create_slowly():
+        begun.append(snapshot := create())
         chunk = snapshot.chunk
         snapshot.chunk = lambda part: chunk(part) if stage.now > ready_at else None
         return snapshot
@@ -81,9 +81,9 @@ def test_a_failing_snapshot_is_retried_after_growing_pauses(stage):
     away, machine = outrun(stage), stage.sites["n1"].machine
     create, begun = machine.snapshot, []
 
-    def fail_at_first(streamed):
+    def fail_at_first():
         begun.append(stage.now)
-        snapshot = create(streamed)
+        snapshot = create()
         snapshot.failed = len(begun) < 4
         return snapshot
 

@@ -32,20 +32,14 @@ class Nodes:
         for name in ("n1", "n2", "n3"):
             self.start(name, None if name == "n1" else "n1")
 
-    def start(self, name, join=None, speaks=None, flags=()):
-        """`speaks` simulates another release: its oldest and newest cluster protocol version."""
+    def start(self, name, join=None, flags=()):
         if not (self.directory / name).exists():
             self.links.add(name)
         arguments = ["serve", "--node-id", name, "-d", "data", "--listen", f"unix:{name}"]
         arguments += ["--join", f"unix:{join}"] if join else []
         arguments += flags
-        program = (
-            ["support.cluster.other_release", *map(str, speaks)]
-            if speaks
-            else ["support.cluster.node_disk"]
-        )
         process = Program(
-            [sys.executable, "-m", *program, *arguments],
+            [sys.executable, "-m", "support.cluster.node_disk", *arguments],
             cwd=self.directory / name,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,

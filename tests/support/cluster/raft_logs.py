@@ -1,9 +1,11 @@
 """Appends entries to the Raft log of a stopped node, without the checks of a proposer."""
 
+import struct
 import time
 from contextlib import closing
 
 import velocity
+from velocity._core.codec import sized_join
 from velocity.py.cluster.node.log_store import BASE, EngineLogStore
 from velocity.py.cluster.raft.entries import CallBatch, pack
 from velocity.py.cluster.raft.log import DATA, RaftLog
@@ -20,9 +22,19 @@ def calls_on(directory, name):
     return lambda method, *args: encoded({"method": method, "collection": named, "args": [*args]})
 
 
+def stored(batch):
+    """Encode a batch as the release of its protocol version did."""
+    if batch.version >= 3:
+        return pack(batch)
+    session, version = (
+        (batch.session | 1 << 63, b"\2") if batch.version == 2 else (batch.session, b"")
+    )
+    return sized_join(struct.pack("<QQQq", session, *batch[1:4]) + version, batch.calls)
+
+
 def entry_of(*calls, version=2, **head):
     now = time.time_ns()
-    return DATA + pack(CallBatch(now, 1, 0, now, list(calls), version)._replace(**head))
+    return DATA + stored(CallBatch(now, 1, 0, now, list(calls), version)._replace(**head))
 
 
 def append(directory, *commands):

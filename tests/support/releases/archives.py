@@ -27,6 +27,7 @@ KINDS = {
     "storage-backend": "storage backend",
     "typed": "typed",
     "typed-native": "typed native",
+    "workflows": "workflows",
     "*": "database",
 }
 FOREVER = 99 * 365 * 86400  # seconds of the stored leases, delays and TTLs that must not end

@@ -61,7 +61,7 @@ class Cluster:
             **settings: New values of `replication_factor`, `quorum_size` or `default_consistency`.
 
         Raises:
-            ConfigError: A name or value is invalid, or a node runs release 0.2.0 or earlier.
+            ConfigError: A name or value is invalid.
             UnavailableError: A majority of the nodes is not available.
         """
         return dict(self._ask("configure", settings))
@@ -77,16 +77,13 @@ class Cluster:
 
         Raises:
             UnavailableError: A majority of the nodes is not available. Repeat the call.
-            ConfigError: A node runs a release before 0.3.0, or the error has no ticket.
+            ConfigError: The error has no ticket.
         """
         if getattr(error, "outcome", None) == "not-applied":
             return
         ticket = getattr(error, "ticket", error)
         if not isinstance(ticket, str):
-            raise ConfigError(
-                "cannot settle a write without a ticket. Pass the error of a write on a node that "
-                "runs VelocityDB 0.3.0 or later"
-            )
+            raise ConfigError("cannot settle a write without a ticket. Pass the error of a write")
         for attempt in dict.fromkeys(ticket.split()):
             self._ask("settle", attempt)
 
@@ -126,8 +123,7 @@ class Cluster:
 
         Raises:
             NotFoundError: The node is not a member of the cluster.
-            ConfigError: The node is a learner or has diverged, there is no other voter, or the
-                leader runs release 0.1.0.
+            ConfigError: The node is a learner or has diverged, or there is no other voter.
             UnavailableError: The node did not become the leader in time.
         """
         leader: str = self._ask("transfer", node_id)
@@ -151,7 +147,7 @@ class Cluster:
 
         Raises:
             NotFoundError: The node is not a member of the cluster.
-            ConfigError: The node is the only voter, or runs release 0.1.0.
+            ConfigError: The node is the only voter.
             UnavailableError: The node is unreachable, or there is no healthy leader.
         """
         ticket = secrets.randbits(62)

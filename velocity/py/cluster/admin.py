@@ -11,7 +11,6 @@ from velocity.py.cluster.node.lifecycle import ManagedNode
 from velocity.py.cluster.node.peers import SUSPECT_AFTER
 from velocity.py.cluster.node.settings import changed
 from velocity.py.cluster.node.transport import PeerRejectedError
-from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.raft.settings import Settings, is_valid, settings_of
 from velocity.py.cluster.state.fences import FENCE
 from velocity.py.config.cluster import checked_name
@@ -69,11 +68,6 @@ class ClusterAdmin:
                 f"quorum_size must be at most the number of members ({len(node.members.all)}), got "
                 f"{changes['quorum_size']}"
             )
-        if not node.members.settings:
-            raise ConfigError(
-                "all nodes must run VelocityDB 0.3.0 or later to change the cluster's settings. "
-                "Finish the upgrade of the cluster, or start its missing nodes"
-            )
         while not changes.items() <= (settings := node.replica.members.settings).items():
             if steady_clock() > deadline:
                 raise node.unavailable("unknown")
@@ -86,11 +80,6 @@ class ClusterAdmin:
         node, deadline = self._node, steady_clock() + bounded(self._timeout)
         fence = encoded({"method": FENCE, "args": list(parse_ticket(ticket))})
         node.read_barrier(self._timeout)
-        if not capabilities.FENCES.is_in(node.replica.members.version):
-            raise ConfigError(
-                "all nodes must run VelocityDB 0.3.0 or later to settle a write. Finish the "
-                "upgrade of the cluster, or start its missing nodes"
-            )
         node.write(fence, max(0.0, deadline - steady_clock()))
 
     def add(self, name: str, info: dict[str, Any]) -> dict[str, Any]:
@@ -102,7 +91,7 @@ class ClusterAdmin:
         address_of(address)
         if "speaks" in info:  # absent if the node has not started yet
             try:
-                self._node.peers.negotiate_version(name, info)
+                self._node.peers.check_protocol(name, info)
             except PeerRejectedError as rejection:
                 raise ConfigError(str(rejection)) from None
         checked_name(name)
@@ -132,11 +121,6 @@ class ClusterAdmin:
             other = member["node_id"]
             if other != name and member["address"] == address and member["state"] == "alive":
                 raise _taken(name, address, member)
-            if other != name and member["state"] != "left" and replicas.is_old(node, other):
-                raise ConfigError(
-                    f"node {name!r} cannot join again with a new data directory while node "
-                    f"{other!r} runs an older release. Upgrade that node, or choose a new node id"
-                )
 
     def _check(self, name: str, address: str) -> None:
         """Raise ConfigError if the name or address is taken.
@@ -177,11 +161,6 @@ class ClusterAdmin:
             if leader is not None:
                 if leader == name or (name is None and leader != former):
                     return leader
-                if replicas.is_old(node, leader):
-                    raise ConfigError(
-                        f"cannot transfer leadership: the leader {leader!r} runs a release that "
-                        "does not support that. Upgrade it"
-                    )
                 node.request_change("lead", name or "", {"from": former}, deadline)
             node.pause()
         successor = "no other voter became" if name is None else f"node {name!r} did not become"

@@ -15,7 +15,7 @@ from velocity.py.backup.create import backup
 from velocity.py.backup.restore import restore
 from velocity.py.cluster.node.log_store import EngineLogStore
 from velocity.py.cluster.raft.members import APPLIED, MEMBERS, REPLICA_META, Members
-from velocity.py.cluster.raft.versions import supported_versions
+from velocity.py.cluster.raft.versions import VERSION
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.config.settings import Config
 from velocity.py.embedded.backend import EmbeddedBackend
@@ -51,7 +51,7 @@ def bootstrap(engine: Engine, config: Config, cluster: ClusterConfig) -> None:
                     "the unique constraint from the schema"
                 )
         # In older versions, a restored cluster would repeat the sequence numbers of the lost one.
-        members = Members((cluster.node_id,), version=supported_versions()[1])
+        members = Members((cluster.node_id,), version=VERSION)
         _copy(engine, config, target, sorted(set(names) - set(moved)), members)
     for name in moved:
         engine.drop_collection(name)
@@ -100,7 +100,7 @@ def create_cluster(directory: str, name: str) -> None:
     Raises ConfigError if the directory already belongs to a node.
     """
     cluster = ClusterConfig(name, UNUSED_ADDRESS)
-    members = Members((name,), version=supported_versions()[0])
+    members = Members((name,))
     journal = os.path.join(directory, "journal")
     if os.path.exists(journal):
         raise ConfigError(f"{directory} is already the data directory of a cluster node")

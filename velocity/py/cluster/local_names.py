@@ -16,7 +16,6 @@ from velocity._core.loggers import logger
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import METHODS
 from velocity.py.cluster.node.node import Node
-from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.raft.members import REPLICA_META
 from velocity.py.cluster.state.catalog_cursor import CatalogCursor, find_collection
 from velocity.py.cluster.state.reservations import (
@@ -37,7 +36,6 @@ class _Cursors(NamedTuple):
 
     local: CatalogCursor
     replicated: CatalogCursor
-    version: int  # of the cluster's protocol
 
 
 class LocalNames:
@@ -85,8 +83,6 @@ class LocalNames:
 
     def _write(self, method: str, items: list[Any]) -> None:
         replica = self._node.replica
-        if not capabilities.NAME_RESERVATIONS.is_in(replica.members.version):
-            return
         meta = [REPLICA_META, replica.inspecting(lambda db: db[REPLICA_META]._number)]
         for start in range(0, len(items), BATCH_SIZE):
             args = [items[start : start + BATCH_SIZE]]
@@ -102,11 +98,9 @@ class LocalNames:
                     self._reconcile()
 
     def _valid_cursors(self) -> _Cursors | None:
-        """Return None if the replica or the protocol version is new."""
-        cursors, replica = self._reconciled, self._node.replica
-        if cursors is None or cursors.replicated.engine is not replica.engine:
-            return None
-        return cursors if cursors.version == replica.members.version else None
+        """Return None if the replica is new."""
+        cursors, engine = self._reconciled, self._node.replica.engine
+        return cursors if cursors is not None and cursors.replicated.engine is engine else None
 
     def _has_changes(self) -> bool:
         cursors = self._valid_cursors()
@@ -116,7 +110,7 @@ class LocalNames:
         replica = self._node.replica
         with self._lock:
             cursors = self._valid_cursors() or _Cursors(
-                CatalogCursor(self._engine), CatalogCursor(replica.engine), replica.members.version
+                CatalogCursor(self._engine), CatalogCursor(replica.engine)
             )
             self._reconciled = None  # a reservation that fails may still take effect
             with (

@@ -10,19 +10,11 @@ from typing import Any
 from velocity._core.errors import ConfigError, UnavailableError
 from velocity._core.waiting import steady_clock
 from velocity.py.cluster.node.node import Node
-from velocity.py.cluster.raft import capabilities
-from velocity.py.cluster.raft.versions import max_version_of
 from velocity.py.records.replica_check import ReplicaCheck
 
 CHECK_TIMEOUT = 5.0  # seconds until a member without a checksum is reported as unreachable
 ATTEMPT_TIMEOUT = 2.0  # seconds until a newer position is tried; a node may have skipped this one
 RESYNC_WAIT = 1.0  # seconds until a call returns although the resync continues
-
-
-def is_old(node: Node, name: str) -> bool:
-    """Whether a member runs a release without checksums, resync and leadership transfer."""
-    info = node.info_of(name)
-    return "speaks" in info and not capabilities.REPLICA_CHECKS.is_in(max_version_of(info))
 
 
 def check(node: Node, timeout: float) -> list[ReplicaCheck]:
@@ -62,7 +54,7 @@ def _awaited(node: Node, names: list[str], found: dict[str, int]) -> bool:
     """Whether a member that may still report a checksum has not done so."""
     reports = node.reports()
     return any(
-        not is_old(node, name) and (name == node.name or node.peers.may_be_running(name))
+        name == node.name or node.peers.may_be_running(name)
         for name in names
         if name not in found and reports.get(name, {}).get("state") != "forked"
     )
@@ -79,8 +71,6 @@ def _status(
         if reference is None:
             return "diverged", "the checksums differ, and none has a majority or is the leader's"
         return "diverged", f"its checksum must be {reference:016x}, got {checksum:016x}"
-    if is_old(node, name) and node.peers.may_be_running(name):
-        return "unsupported", "its release has no checksums"
     error = None if name == node.name else node.transport.error_for(name)
     return "unreachable", error or "it did not reach this position in time"
 
@@ -93,10 +83,6 @@ def resync(node: Node, name: str, ticket: int, timeout: float) -> bool:
     """
     if node.members.voters == (name,):
         raise ConfigError(f"cannot resync node {name!r}: it is the only voter of the cluster")
-    if is_old(node, name):
-        raise ConfigError(
-            f"cannot resync node {name!r}: its release does not support that. Upgrade it"
-        )
     began = steady_clock()
     while ticket not in node.reports().get(name, {}).get("rebuilt", ()):
         obstacle, waited = _obstacle(node, name), steady_clock() - began
@@ -117,10 +103,8 @@ def _obstacle(node: Node, name: str) -> str | None:
     leader, reports = node.leader, node.reports()
     if name not in reports:
         return "it is not responding. Start it, or remove it from the cluster"
-    if leader is None or (leader not in reports and not is_old(node, leader)):
+    if leader is None or leader not in reports:
         return "the cluster has no leader. Start a majority of the voters"
-    if is_old(node, leader):
-        return f"the leader {leader!r} runs a release that does not support that. Upgrade it"
     if leader == name or reports[leader]["state"]:
         return f"no healthy voter has taken over from the leader {leader!r}. Start the other voters"
     return None

@@ -28,7 +28,6 @@ from velocity.py.cluster.node import sizes
 from velocity.py.cluster.node.admission import admit_at_once, headroom
 from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.queue import ReplicatedJobStore
-from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.snapshot import NodeSnapshot
 from velocity.py.cluster.state.replica import Failure
 from velocity.py.cluster.writes import steps
@@ -257,10 +256,6 @@ class ReplicatedBackend(RpcBackend):
                 return headroom()
         return nullcontext()
 
-    def mark_unsharded(self, collection: Collection) -> None:
-        if self.writer.proposer.supports(capabilities.UNSHARDED_COLLECTIONS):
-            super().mark_unsharded(collection)
-
     def conversation(self) -> NodeConversation:
         return NodeConversation(self)
 
@@ -278,7 +273,7 @@ class ReplicatedBackend(RpcBackend):
         handle = None if call.collection is None else self._served(*call.collection)
         if handle is not None and (verb := call.method.queue_verb):
             return serve_call(handle._job_store(), verb, call.args)
-        if call.method.name == "backfill":  # enters the log as an update, which all releases have
+        if call.method.name == "backfill":  # enters the log as an update
             return HANDLERS["backfill"](handle, session, *call.args)
         in_batches = call.method.writes_documents and "batch_size" in call.kwargs
         if in_batches or call.method._is_prepared:  # several entries

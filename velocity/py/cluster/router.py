@@ -13,7 +13,7 @@ the part None is the local one, and `super()` calls it. The catalog of all other
 Raft log.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 from operator import itemgetter
 from typing import Any
@@ -29,7 +29,6 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import Call
 from velocity.py.cluster.local_names import LocalNames
 from velocity.py.cluster.node.node import Node
-from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.raft.members import REPLICA_META, is_internal
 from velocity.py.cluster.raft.settings import in_effect
 from velocity.py.cluster.replicated import ReplicatedBackend
@@ -194,10 +193,6 @@ class ConsistencyRouter(EmbeddedBackend):
         shard: bool = True,
     ) -> bool:
         level = level or self._default_level()
-        if native_types:  # also for a local one: a downgraded node could not open it
-            self.replicated.writer.proposer.require_upgrade(
-                capabilities.NATIVE_TYPES, "use native types"
-            )
         if level is Consistency.LOCAL:
             if self.part_of(name) is not None or self._names.exists(name):
                 return False
@@ -208,11 +203,6 @@ class ConsistencyRouter(EmbeddedBackend):
         if level is Consistency.EVENTUAL:
             reject_unique(name, schema)
             reject_reserved(name)
-        if not shard:  # earlier releases would not record it, so the replicas would differ
-            is_new = self.part_of(name) is None
-            proposer = self.replicated.writer.proposer
-            supports = proposer.await_upgrade if is_new else proposer.supports
-            shard = not supports(capabilities.UNSHARDED_COLLECTIONS)
         return not self._names.exists(name) and self.replicated.create_collection(
             name, schema, level, native_types, shard
         )
@@ -247,9 +237,6 @@ class ConsistencyRouter(EmbeddedBackend):
                 return False
             with self._names.changing(name, new_name):
                 return self.part_of(new_name) is None and super().rename_collection(name, new_name)
-        self.replicated.writer.proposer.require_upgrade(
-            capabilities.RENAMES, "rename a replicated collection"
-        )
         return not self._names.exists(new_name) and self.replicated.rename_collection(
             name, new_name
         )
@@ -260,12 +247,6 @@ class ConsistencyRouter(EmbeddedBackend):
                 super().drop_collection(name)
         else:
             self._replicated.drop_collection(name)
-
-    def migrate_types(self, collection: Collection, types: Mapping[str, str]) -> None:
-        self.replicated.writer.proposer.require_upgrade(
-            capabilities.NATIVE_TYPES, "use native types"
-        )
-        super().migrate_types(collection, types)
 
 
 def _backend_of(collection: Collection) -> Backend:

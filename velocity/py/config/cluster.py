@@ -188,6 +188,8 @@ class Member:
         role: `"leader"`, `"voter"` or `"learner"`.
         metadata: The metadata from its `ClusterConfig`.
         error: The reason why the queried node cannot reach it, or an empty string.
+        protocol: The cluster's protocol version. None until it has had a leader, for a node that
+            has left, and if the queried node runs an older release.
     """
 
     node_id: str
@@ -196,6 +198,7 @@ class Member:
     role: str
     metadata: dict[str, Any]
     error: str = field(default="", compare=False)
+    protocol: int | None = field(default=None, compare=False)
 
     def _to_wire(self) -> dict[str, Any]:
         sent = dict(vars(self))

@@ -9,8 +9,7 @@ class ReplicaCheck:
 
     Attributes:
         node_id: The id of the node.
-        status: `"ok"`, `"diverged"`, `"unreachable"` (it reported no checksum in time) or
-            `"unsupported"` (it runs release 0.1.0, which has no checksums).
+        status: `"ok"`, `"diverged"` or `"unreachable"` (it reported no checksum in time).
         index: The position in the Raft log at which the nodes were compared.
         checksum: The checksum of its quorum and strong collections at that position, or None.
         detail: The reason for a status other than `"ok"`, or an empty string.

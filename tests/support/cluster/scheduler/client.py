@@ -62,7 +62,7 @@ class Client:
     seed: int
     rate: float  # jobs per second
     lease: float
-    upgraded: bool  # whether it may use keys and `cluster.settle`
+
     holds: bool  # whether it holds one job and the lock of its name from start to end
 
     def __post_init__(self):
@@ -92,7 +92,7 @@ class Client:
         count = choose.choice([1, choose.randint(1, BATCH_MAX)])
         options = {"delay": choose.choice([None, None, 0.3]), "priority": choose.randrange(3)}
         options["topic"] = choose.choice(["single", "batch"])
-        if self.upgraded and queue is self.transfers and choose.random() < 0.5:
+        if queue is self.transfers and choose.random() < 0.5:
             options["key"] = f"{self.name}/{choose.randrange(4)}"
         self.put(queue, count, **options)
         self.draining.wait(count / self.rate)
@@ -115,7 +115,7 @@ class Client:
                 queue.put_many(bodies, **options)
         except velocity.UnavailableError as error:
             self.record(error.outcome, *tokens)
-            if self.upgraded and error.outcome == "unknown":
+            if error.outcome == "unknown":
                 self.settle(error, queue, tokens)
             raise
         except velocity.StorageError:

@@ -93,7 +93,7 @@ def soak(directory, seed, seconds, rate=RATE):
     choose, began = random.Random(seed), time.monotonic()
     with PartitionedDeployment(directory) as nodes:
         nodes.start()
-        options = {"rate": rate / CLIENTS, "lease": LEASE, "upgraded": True, "holds": False}
+        options = {"rate": rate / CLIENTS, "lease": LEASE, "holds": False}
         with Traffic(nodes, seed=seed, **options) as traffic:
             for _ in range(CLIENTS):
                 traffic.start()

@@ -191,9 +191,7 @@ class Identity:
 
     def check_peer(self, name: str, hello: Message) -> None:
         """Record a peer's start. Raises PeerRejectedError if it has yet to learn of lost writes."""
-        if "runs" not in hello:  # an older release
-            return
-        runs, directory = hello["runs"], hello["about"].get("directory")
+        runs, directory = hello["runs"], hello["about"]["directory"]
         known, run = self._seen.get(name, (None, 0))
         if known == directory and not hello["restored"]:
             forgot_start = run not in runs and run > min(runs)

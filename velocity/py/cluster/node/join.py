@@ -12,7 +12,6 @@ from typing import Any
 from velocity._core.errors import (
     ConfigError,
     DatabaseClosedError,
-    QueryError,
     UnavailableError,
     VelocityError,
 )
@@ -116,7 +115,7 @@ def _check_same_cluster(node: Node, cluster: ClusterConfig, timeout: float) -> N
     """
     own, foreign = node.replica.members.cluster, []
     for address in cluster.seeds if own else ():
-        with suppress(UnavailableError, QueryError):  # older releases do not support the request
+        with suppress(UnavailableError):
             theirs = _ask(node, cluster, address, min(timeout, PROBE_TIMEOUT), "number")
             if theirs == own:
                 return

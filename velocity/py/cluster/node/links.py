@@ -10,7 +10,8 @@ from collections.abc import Callable
 from velocity._core.errors import VelocityError
 from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.node.transport import PeerRejectedError, check_certificate, check_granted
-from velocity.py.cluster.raft.versions import CODECS, supported_versions
+from velocity.py.cluster.raft.messages import unpack
+from velocity.py.cluster.raft.versions import SPEAKS
 from velocity.py.runtime.threads import BackgroundThread, join_all
 from velocity.py.tls.errors import without_internals
 from velocity.py.wire.frames import PEER, FramedSocket, FrameError
@@ -62,11 +63,11 @@ class IncomingLinks:
         try:
             check_granted(names, grants := self._node.grants())
             check_certificate(names, peer)
-            codec = CODECS[self._node.accept_peer(info)]
+            self._node.accept_peer(info)
         except PeerRejectedError as rejection:
             link.send(0, PEER, encoded({"refused": str(rejection), **rejection.details}))
             raise FrameError(f"node {peer!r}: {rejection}") from None
-        link.send(0, PEER, encoded({"refused": "", "speaks": supported_versions()}))
+        link.send(0, PEER, encoded({"refused": "", "speaks": SPEAKS}))
         while not self._closed:
             _, kind, payload = link.receive()
             if self._node.grants() is not grants:
@@ -76,6 +77,6 @@ class IncomingLinks:
                     f"protocol error: node {peer!r} must send PEER frames, got kind {kind}"
                 )
             try:
-                self._node.receive(info, codec.unpack(payload))
+                self._node.receive(info, unpack(payload))
             except ValueError as error:
                 raise FrameError(f"invalid message from node {peer!r}: {error}") from None

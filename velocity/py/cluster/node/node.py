@@ -20,7 +20,7 @@ from velocity._core.errors import (
     database_closed,
 )
 from velocity._core.loggers import logger
-from velocity._core.waiting import PendingRequest, Wait, steady_clock
+from velocity._core.waiting import Wait, steady_clock
 from velocity.py.cluster.node.administration import NodeAdministration
 from velocity.py.cluster.node.clock import ClusterClock
 from velocity.py.cluster.node.identity import Identity
@@ -29,20 +29,19 @@ from velocity.py.cluster.node.listeners import Listeners
 from velocity.py.cluster.node.log_store import EngineLogStore
 from velocity.py.cluster.node.peering import NodePeering
 from velocity.py.cluster.node.peers import Peers
-from velocity.py.cluster.node.proposals import EXPIRE, ProposalQueue
+from velocity.py.cluster.node.proposals import ProposalQueue
 from velocity.py.cluster.node.readers import ReadQueue
 from velocity.py.cluster.node.retention import LogRetention
 from velocity.py.cluster.node.space import ClusterSpace
 from velocity.py.cluster.node.status import NodeFailedError  # noqa: F401  (pickles name it here)
 from velocity.py.cluster.node.transport import Grants, Transport
-from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.raft.consensus import Consensus
 from velocity.py.cluster.raft.entries import CallBatch, unpack, with_time
 from velocity.py.cluster.raft.log import RaftLog
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.raft.settings import Settings
 from velocity.py.cluster.raft.timing import timing_for
-from velocity.py.cluster.raft.versions import check_version, supported_versions
+from velocity.py.cluster.raft.versions import check_version
 from velocity.py.cluster.state.machine import DocumentStateMachine
 from velocity.py.cluster.state.replica import Reply
 from velocity.py.config.cluster import ClusterConfig, holder_of
@@ -67,9 +66,8 @@ class Node(NodePeering, NodeAdministration):
         super().__init__()
         self.grants: Grants = lambda: None  # the backend sets it
         self.name, voters = cluster.node_id, shared["replication_factor"]
-        empty = Members(version=supported_versions()[0])
-        initial = empty._replace(voters=cluster.names[:voters], learners=cluster.names[voters:])
-        members, start = (initial, 1) if cluster.join is None else (empty, 0)
+        initial = Members(cluster.names[:voters], cluster.names[voters:])
+        members, start = (initial, 1) if cluster.join is None else (Members(), 0)
         self._helper_wakeup, self._stopping = Wait(), threading.Event()
         self._upkeep_due = threading.Event()
         self.writes = ProposalQueue(self._driver_wakeup.end, self._error_for, self._recall)
@@ -117,7 +115,7 @@ class Node(NodePeering, NodeAdministration):
             self.name,
             cluster.tls,
             self._hello,
-            self.peers.negotiate_version,
+            self.peers.check_protocol,
             on_refused=lambda answer: self._enqueue(self._on_refused, answer),
             grants=lambda: self.grants(),
             holder=holder_of(cluster),
@@ -243,9 +241,9 @@ class Node(NodePeering, NodeAdministration):
         if self.left:
             return
         self.identity.update()
-        self._propose()  # also retries and expiry
+        self._propose()  # also retries
         self._advance(self._consensus.tick)
-        if self._has_steps() and (self.replica.has_expired() or self.has_abandoned_fills()):
+        if self.replica.has_expired() or self.has_abandoned_fills():
             self._upkeep_due.set()
         if (self.members, self.replica.members) != self._known_members:
             self._update_peers()
@@ -258,23 +256,13 @@ class Node(NodePeering, NodeAdministration):
     def _propose(self) -> None:
         """Propose the waiting calls, unless the replica that this reads is being changed."""
         consensus, writes = self._consensus, self.writes
-        if not (writes.busy or consensus.is_leader) or not consensus.divergence.trusted:
+        if not writes.busy or not consensus.divergence.trusted:
             return
         if self._apply_lock.acquire(blocking=False):
             try:
-                if consensus.is_leader and not writes.waiting and self._expiry_is_due():
-                    writes.waiting.append(PendingRequest(EXPIRE, None, Wait(gone=True)))
                 writes.propose(consensus, self.replica)
             finally:
                 self._apply_lock.release()
-
-    def _expiry_is_due(self) -> bool:
-        """Without steps, any entry removes all expired documents, also one of the backlog."""
-        has_backlog = bool(self._consensus.applier.tasks)
-        return not (has_backlog or self._has_steps()) and self.replica.has_expired()
-
-    def _has_steps(self) -> bool:
-        return capabilities.BOUNDED_STEPS.is_in(self.replica.members.version)
 
     def _on_applied(self, batch: CallBatch, replies: list[Reply]) -> None:
         if self._consensus.divergence.trusted:  # otherwise the calls fail as `unknown`
@@ -297,7 +285,7 @@ class Node(NodePeering, NodeAdministration):
             if self._mismatched:
                 logger.warning(
                     "the replica of node %s differs from that of %s, and no checksum has a "
-                    "majority. Start or upgrade the other voters, and run `velocity cluster check`",
+                    "majority. Start the other voters, and run `velocity cluster check`",
                     self.name,
                     ", ".join(self._mismatched),
                 )

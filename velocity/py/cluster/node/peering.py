@@ -29,12 +29,9 @@ class NodePeering(NodeCalls):
     _members_changed: threading.Condition
     _known_members: tuple[Members, Members] | None  # latest and committed
 
-    def accept_peer(self, hello: dict[str, Any]) -> int:
-        """Check a peer's handshake, record its info, and return the protocol version to use.
-
-        Raises PeerRejectedError.
-        """
-        version = self.peers.check_hello(hello)
+    def accept_peer(self, hello: dict[str, Any]) -> None:
+        """Check a peer's handshake, and record its info. Raises PeerRejectedError."""
+        self.peers.check_hello(hello)
         with self._drive_lock:
             try:
                 if self._stopped is None:
@@ -47,11 +44,8 @@ class NodePeering(NodeCalls):
                 self._on_error(error)
         if self._stopped is not None:
             raise PeerRejectedError(self._stopped)
-        wall, agreed = hello.get("time"), hello.get("cluster_time")
-        if type(wall) is int:  # older releases send neither
-            self._clock.record(hello["from"], wall, agreed if type(agreed) is int else None)
-            self._update_clock()
-        return version
+        self._clock.record(hello["from"], hello["time"], hello["cluster_time"])
+        self._update_clock()
 
     def _admit(self, hello: dict[str, Any]) -> None:
         name = hello["from"]

@@ -9,7 +9,7 @@ from velocity._core.errors import ConfigError
 from velocity.py.cluster.node.transport import PeerRejectedError
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.raft.settings import Settings, is_valid
-from velocity.py.cluster.raft.versions import common_version, describe_range, supported_versions
+from velocity.py.cluster.raft.versions import SPEAKS, VERSION
 from velocity.py.config.cluster import ClusterConfig, Member
 from velocity.py.wire.addresses import address_of
 
@@ -42,7 +42,7 @@ class Peers:
             "advertised": cluster.advertise is not None,
             "metadata": dict(cluster.metadata),
             "directory": directory,
-            "speaks": supported_versions(),
+            "speaks": SPEAKS,
             "settings": settings,
         }
         self._committed, self._applied, self._clock = committed, applied, clock
@@ -65,33 +65,26 @@ class Peers:
             "addresses": {name: found[0] for name, found in heard.items() if found},
         }
 
-    def negotiate_version(self, name: str, info: Message) -> int:
-        """Return the protocol version to use with a peer.
-
-        Raises PeerRejectedError if they have none in common.
-        """
+    def check_protocol(self, name: str, info: Message) -> None:
+        """Raise PeerRejectedError unless a peer speaks this node's protocol version."""
         if not _is_range(info.get("speaks")):
             raise PeerRejectedError(
                 f"invalid handshake: node {name!r} did not report its protocol versions"
             )
-        members = self._committed()
-        log_version = members.version if members.all else None
-        found = common_version(info, log_version)
-        if found is None:
-            oldest, newest = [log_version] * 2 if log_version else supported_versions()
-            older = f"node {name!r}" if info["speaks"][1] < oldest else "the other nodes first"
+        oldest, newest = info["speaks"]
+        if newest < VERSION:
             raise PeerRejectedError(
-                f"node {name!r} supports cluster protocol {describe_range(*info['speaks'])}, but "
-                f"the cluster of node {self.name!r} requires {describe_range(oldest, newest)}. "
-                f"Upgrade {older}"
+                f"node {name!r} runs a release before 0.4.0, which node {self.name!r} does not "
+                "support. Stop all nodes, upgrade them, and start them again"
             )
-        return found
+        if oldest > VERSION:
+            raise PeerRejectedError(
+                f"node {name!r} requires cluster protocol version {oldest}, but node {self.name!r} "
+                f"supports only version {VERSION}. Upgrade node {self.name!r}"
+            )
 
-    def check_hello(self, hello: Message) -> int:
-        """Check that a handshake is valid and meant for this node. Return the protocol version.
-
-        Raises PeerRejectedError.
-        """
+    def check_hello(self, hello: Message) -> None:
+        """Raise PeerRejectedError unless a handshake is valid and meant for this node."""
         name = str(hello.get("from"))
         if hello.get("to") != self.name:
             raise PeerRejectedError(
@@ -101,11 +94,13 @@ class Peers:
         info = hello.get("about")
         if not isinstance(info, dict) or not _is_address(info.get("address")):
             raise PeerRejectedError(f"invalid handshake: node {name!r} did not report its address")
-        if "settings" in info and not is_valid(info["settings"]):
+        self.check_protocol(name, info)
+        if not is_valid(info.get("settings")):
             raise PeerRejectedError(f"invalid handshake: node {name!r} reported invalid settings")
-        if ("runs" in hello or "admitted" in hello) and not _has_history(hello):
+        if not _has_history(hello):
             raise PeerRejectedError(f"invalid handshake: node {name!r} did not describe its log")
-        return self.negotiate_version(name, info)
+        if not _has_times(hello):
+            raise PeerRejectedError(f"invalid handshake: node {name!r} did not report its time")
 
     def check_member(self, newest: Members, hello: Message, joining: bool) -> None:
         """Raise PeerRejectedError unless a handshake is that of a member of this node's cluster.
@@ -143,7 +138,7 @@ class Peers:
     def _check_directory(self, newest: Members, hello: Message) -> None:
         """Raise PeerRejectedError if a peer has been removed, or has another directory."""
         members, name = self._committed(), hello["from"]
-        if hello.get("admitted", 0) > members.admitted(name):
+        if hello["admitted"] > members.admitted(name):
             if name not in members.left or hello["admitted"] > self._applied():
                 return  # it was admitted in an entry that this node has not applied
         if name in members.left:
@@ -238,6 +233,7 @@ class Peers:
         self, members: Members, leader: str | None, error_for: Callable[[str], str | None]
     ) -> list[Member]:
         """Return the status of all members, as seen by this node."""
+        protocol = members.version if members.cluster else None
 
         def member(name: str) -> Member:
             info = self.info if name == self.name else members.info.get(name, {})
@@ -247,7 +243,8 @@ class Peers:
                 address = next(iter(self._addresses_of(name, members)), "")
             error = None if name == self.name else error_for(name)
             state = self._state_of(name, error is None)
-            return Member(name, address, state, role, dict(info.get("metadata", {})), error or "")
+            metadata = dict(info.get("metadata", {}))
+            return Member(name, address, state, role, metadata, error or "", protocol)
 
         removed = [Member(name, "", "left", "learner", {}) for name in members.left]
         return sorted([*map(member, members.all), *removed], key=lambda each: each.node_id)
@@ -275,6 +272,11 @@ def _has_history(hello: Message) -> bool:
         return False
     numbers = [*runs, hello.get("term"), hello.get("admitted"), hello["about"].get("directory")]
     return type(hello.get("restored")) is bool and all(type(each) is int for each in numbers)
+
+
+def _has_times(hello: Message) -> bool:
+    agreed = hello.get("cluster_time", "")
+    return type(hello.get("time")) is int and (agreed is None or type(agreed) is int)
 
 
 def _is_range(value: Any) -> bool:

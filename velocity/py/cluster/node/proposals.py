@@ -18,8 +18,8 @@ from velocity.py.api.methods import METHODS
 from velocity.py.cluster.node.pauses import Pauses
 from velocity.py.cluster.node.replies import ClientRequest, Replies
 from velocity.py.cluster.raft.consensus import Consensus
-from velocity.py.cluster.raft.entries import KEY_SIZE, CallBatch
-from velocity.py.cluster.raft.versions import CODECS
+from velocity.py.cluster.raft.entries import KEY_SIZE, CallBatch, pack
+from velocity.py.cluster.raft.versions import VERSION
 from velocity.py.cluster.state.operations import Pause
 from velocity.py.cluster.state.replica import Failure, Replica, Reply
 from velocity.py.wire.tickets import ticket_for
@@ -30,7 +30,7 @@ LATE_SHARE = 1 / 32  # of that interval, if the entry has reached its deadline
 BATCH_BYTES = 1 << 20  # limit on the calls in one entry, unless a single call is larger
 IN_FLIGHT_MAX = 2  # entries of this node that are proposed but not yet applied
 DELAY_MIN, DELAY_MAX = 0.01, 1.0  # seconds; the driver cannot time a shorter delay
-# A call that does nothing of its own. Without steps, every entry removes the expired documents.
+# A call that does nothing.
 EXPIRE = encoded({"method": METHODS["expire"].wire, "args": []})
 
 
@@ -176,9 +176,9 @@ class ProposalQueue:
             if (
                 epoch != proposal.epoch or now >= proposal.retry_at
             ) and consensus.accepts_proposals:
-                self._send(consensus, number, epoch, replica.members.version)
+                self._send(consensus, number, epoch)
 
-    def _send(self, consensus: Consensus, number: int, epoch: _Epoch, version: int) -> None:
+    def _send(self, consensus: Consensus, number: int, epoch: _Epoch) -> None:
         """Propose the calls of a batch whose callers are still waiting, if there are any.
 
         The batch keeps its number, so only one of its copies is applied. EXPIRE replaces the other
@@ -200,9 +200,9 @@ class ProposalQueue:
         payloads = [call.payload if call in live else EXPIRE for call in proposal.calls]
         floor, deadline = min(self._in_flight), min(call.deadline for call in live)
         batch = CallBatch(
-            self._session, number, floor, time.time_ns(), payloads, version, fences=self._fences
+            self._session, number, floor, time.time_ns(), payloads, VERSION, fences=self._fences
         )
-        data = CODECS[version].pack_batch(batch)
+        data = pack(batch)
         if consensus.propose(data, deadline):
             if len(data) > consensus.timing.fragment_size:
                 proposal.key, proposal.live = data[:KEY_SIZE], live

@@ -6,7 +6,7 @@ For more, it announces a reservation and polls the others. Of two nodes that do 
 one learns of the other.
 
 A member that stops responding still limits the data to what its volume can hold, until the others
-restart. Nodes of release 0.3.0 or earlier neither check nor report their space.
+restart.
 """
 
 import errno

@@ -77,10 +77,6 @@ class NodeStatus(Driver):
         """Return a value that changes whenever an entry is applied or a snapshot chunk arrives."""
         return self.replica.applied, self._consensus.snapshots.chunks_stored
 
-    def info_of(self, name: str) -> dict[str, Any]:
-        """Return a member's info from its last handshake, or else from the configuration."""
-        return self._consensus.membership.node_info.get(name) or self.members.info.get(name, {})
-
     def reports(self) -> dict[str, Mapping[str, Any]]:
         """Return the checksum reports of this node and of the peers that are sending them."""
         return {**self.checksums.recent(), self.name: self.checksums.report()}

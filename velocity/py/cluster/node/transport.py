@@ -10,8 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, cast
 
 from velocity.py.client.connection import connected_to
-from velocity.py.cluster.raft.messages import Kind, Message
-from velocity.py.cluster.raft.versions import CODECS
+from velocity.py.cluster.raft.messages import Kind, Message, pack
 from velocity.py.config.access import Grant, may_be_node
 from velocity.py.config.tls import TLSConfig, endpoint_of
 from velocity.py.platform.sockets import set_send_timeout
@@ -44,7 +43,7 @@ class Transport:
 
     Args:
         hello: Returns this node's handshake for a peer.
-        negotiate: Returns the protocol version for a peer, or raises PeerRejectedError.
+        check_protocol: Raises PeerRejectedError if a peer's answer has other protocol versions.
         on_refused: Called with the answer of a peer that rejects this node.
         grants: A peer receives messages only while these allow it to be a node.
         holder: What the peers expect of this node's certificate.
@@ -55,13 +54,13 @@ class Transport:
         name: str,
         tls: TLSConfig | None,
         hello: Callable[[str], dict[str, Any]],
-        negotiate: Callable[[str, dict[str, Any]], int],
+        check_protocol: Callable[[str, dict[str, Any]], None],
         on_refused: Callable[[dict[str, Any]], None],
         grants: Grants,
         holder: Holder | None = None,
     ) -> None:
         self._name, self._hello, self.grants = name, hello, grants
-        self._negotiate, self._on_refused = negotiate, on_refused
+        self._check_protocol, self._on_refused = check_protocol, on_refused
         self.tls = None if tls is None else endpoint_of(tls, server=False, holder=holder)
         self._connections: dict[str, _PeerConnection] = {}
         self.accepted_by: set[str] = set()  # the peers that have ever accepted a handshake
@@ -119,11 +118,8 @@ class Transport:
         for connection in connections:
             connection.thread.join()
 
-    def connect(self, connection: _PeerConnection) -> tuple[FramedSocket, int]:
-        """Connect and shake hands.
-
-        Returns the channel and its protocol version. Raises OSError or FrameError.
-        """
+    def connect(self, connection: _PeerConnection) -> FramedSocket:
+        """Connect and shake hands. Raises OSError or FrameError."""
         connected = connected_to(connection.address, IO_TIMEOUT)
         if connection.address.path is None:
             set_send_timeout(connected, SEND_TIMEOUT)
@@ -139,7 +135,8 @@ class Transport:
             self._on_refused(answer)
             raise PeerRejectedError(answer["refused"])
         self.accepted_by.add(connection.peer)
-        return channel, self._negotiate(connection.peer, answer)
+        self._check_protocol(connection.peer, answer)
+        return channel
 
 
 class _PeerConnection:
@@ -153,7 +150,6 @@ class _PeerConnection:
         self._queue: deque[Message] = deque(maxlen=QUEUED_MAX)
         self._send_lock = threading.Lock()  # guards the following attributes
         self._channel: FramedSocket | None = None
-        self._version = 0  # protocol version of the channel
         self._grants = transport.grants()  # against which it was last checked
         self._unsent = b""  # the remainder of a partially sent message
         self._wakeup = threading.Event()
@@ -188,7 +184,7 @@ class _PeerConnection:
         """Send without blocking. Returns False if that is not possible."""
         if self._channel is None or self._unsent or self._stopped:
             return False
-        payload = CODECS[self._version].pack(message)
+        payload = pack(message)
         if len(payload) > FRAGMENT_SIZE:
             return False
         try:
@@ -220,7 +216,7 @@ class _PeerConnection:
         while (self._queue or self._unsent) and not self._stopped:
             try:
                 if self._channel is None:
-                    self._channel, self._version = self._transport.connect(self)
+                    self._channel = self._transport.connect(self)
                 if (grants := self._transport.grants()) is not self._grants:
                     check_granted(self._channel.peer_names(), grants)
                     self._grants = grants
@@ -229,7 +225,7 @@ class _PeerConnection:
                     self._channel.socket.sendall(self._unsent)
                     self._unsent = b""
                 elif _DISCARDED not in (message := self._queue.popleft()):
-                    self._channel.send(0, PEER, CODECS[self._version].pack(message))
+                    self._channel.send(0, PEER, pack(message))
             except (OSError, EOFError, FrameError, ValueError) as error:
                 if self._channel is None:
                     self.objects = isinstance(error, PeerRejectedError)

@@ -7,7 +7,7 @@ from a majority of the voters has diverged.
 The leader's AppendEntries also carry its checksum. A follower that differs from it stops completing
 calls at once. If no majority decides the matter in time, the follower has diverged.
 
-Reports travel in keepalives, whose additional fields older releases ignore.
+Reports travel in keepalives.
 """
 
 from __future__ import annotations

@@ -29,6 +29,7 @@ from velocity.py.cluster.raft.read_index import AckWait, ReadIndex
 from velocity.py.cluster.raft.state_machine import StateMachine
 from velocity.py.cluster.raft.syncobj import ENTRY_MAX, SyncObjAdapter, syncobj_time
 from velocity.py.cluster.raft.timing import Timing
+from velocity.py.cluster.raft.versions import VERSION
 
 # After these messages, `step` does all that cannot wait for the next `tick`.
 STEP_KINDS = {
@@ -113,6 +114,8 @@ class Consensus(SyncObjAdapter):
     @property
     def accepts_proposals(self) -> bool:
         """Whether a leader is known and, if it is this node, can append entries now."""
+        if self.log.latest_members()[1].version < VERSION:  # until the leader has raised it
+            return False
         if not self.is_leader:
             return self.leader is not None
         return not (self.membership.is_transferring() or self.applier.is_full())
@@ -161,8 +164,8 @@ class Consensus(SyncObjAdapter):
             self.fanout.replicate()  # first, so that leader and followers write in parallel
         self.persist()  # before this node counts towards a majority
         if self.is_leader and self.commit():
-            if not self.log.latest_members()[1].cluster:
-                self.membership.tick()  # the positions of the next writes need a cluster ID
+            if not self.log.latest_members()[1].is_established:
+                self.membership.tick()  # the next writes need the cluster ID and the version
             self.fanout.replicate()
         self.applier.advance()
         if self.ack_wait.pending:

@@ -17,7 +17,8 @@ from typing import NamedTuple
 
 from velocity._core.codec import sized_join, sized_split
 from velocity._core.errors import CorruptionError
-from velocity.py.cluster.raft.capabilities import FENCES, NEWEST_VERSION, VERSIONED_ENTRIES
+from velocity.py.cluster.raft.capabilities import FENCES, VERSIONED_ENTRIES
+from velocity.py.cluster.raft.versions import VERSION
 
 NO_DEADLINE = (1 << 63) - 1
 KEY_SIZE = 16  # the first bytes, which are the same in all copies of a batch
@@ -41,12 +42,10 @@ class CallBatch(NamedTuple):
 
 
 def pack(batch: CallBatch) -> bytes:
+    """Encode a batch of the current version."""
     session, number, floor, time, calls, version, deadline, fences = batch
-    if not VERSIONED_ENTRIES.is_in(version):
-        return sized_join(_HEAD.pack(session, number, floor, time), calls)
     head = _HEAD.pack(session | _VERSIONED, number, floor, time)
-    limits = _LIMITS.pack(deadline, fences) if FENCES.is_in(version) else b""
-    return sized_join(head + bytes([version]) + limits, calls)
+    return sized_join(head + bytes([version]) + _LIMITS.pack(deadline, fences), calls)
 
 
 def _version_of(data: bytes) -> int:
@@ -56,7 +55,7 @@ def _version_of(data: bytes) -> int:
 def unpack(data: bytes) -> CallBatch:
     """Decode a batch. Raises CorruptionError if it is malformed or has a newer format."""
     version = _version_of(data)
-    if version > NEWEST_VERSION:
+    if version > VERSION:
         raise CorruptionError(
             "the Raft log has an entry in the format of a newer release. Upgrade this node"
         )
@@ -75,8 +74,7 @@ def unpack(data: bytes) -> CallBatch:
 
 def with_time(data: bytes, time: int, remaining: float = math.inf) -> bytes:
     """Return an encoded batch with another timestamp, and a deadline `remaining` seconds later."""
-    stamp, start = _TIME.pack(time), _HEAD.size - _TIME.size
-    if FENCES.is_in(_version_of(data)):
-        deadline = min(time + int(min(remaining * 1e9, NO_DEADLINE)), NO_DEADLINE)
-        stamp += data[_HEAD.size : _LIMITS_AT] + _TIME.pack(deadline)
+    deadline = min(time + int(min(remaining * 1e9, NO_DEADLINE)), NO_DEADLINE)
+    stamp = _TIME.pack(time) + data[_HEAD.size : _LIMITS_AT] + _TIME.pack(deadline)
+    start = _HEAD.size - _TIME.size
     return b"".join((data[:start], stamp, data[start + len(stamp) :]))

@@ -14,8 +14,6 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING
 
-from velocity.py.cluster.raft.capabilities import LISTENER_REPORTS
-
 if TYPE_CHECKING:
     from velocity.py.cluster.raft.consensus import Consensus
 
@@ -66,11 +64,7 @@ class Fanout:
             return True
         if self._announced[1] == c.commit_index:
             return False
-        return (
-            self._announced[1] < self._awaited_index
-            or c.clock() < self._listening_until
-            or not LISTENER_REPORTS.is_in(c.log.latest_members()[1].version)
-        )
+        return self._announced[1] < self._awaited_index or c.clock() < self._listening_until
 
     def on_early_ack(self, peer: str) -> None:
         """Record that a follower has acknowledged an entry before it was committed."""

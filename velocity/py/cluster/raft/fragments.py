@@ -16,7 +16,6 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 
 from velocity._core.loggers import logger
-from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.raft.congestion import DELAY_RATIO, LinkEstimate
 from velocity.py.cluster.raft.log import DATA
 from velocity.py.cluster.raft.messages import Kind, Message, pack, unpack
@@ -76,15 +75,12 @@ class Fragments:
         self._incoming: dict[str, tuple[int, bytearray]] = {}  # by peer, a number and its payload
         self._leader_end = 0, 0  # a term, and its leader's last index after a forwarded proposal
 
-    def _supports(self, capability: capabilities.Capability) -> bool:
-        return capability.is_in(self.c.log.latest_members()[1].version)
-
     # --- measuring the links ---
 
     def on_response(self, peer: str, sent_at: float, arrived_at: float) -> None:
         """Take the round trip from a response, unless fragments may have delayed it."""
         estimate = self._estimates[peer]
-        if sent_at >= estimate.loaded_at and self._measures_round_trips():
+        if sent_at >= estimate.loaded_at and self.c.is_leader:
             estimate.add_round_trip(self.c.clock(), arrived_at - sent_at)
             self._probe(peer)
 
@@ -94,12 +90,9 @@ class Fragments:
             padding = bytes(self.c.timing.fragment_size - PROBE_HEAD)
             self._begin(peer, {"type": Kind.KEEPALIVE, "data": padding})
 
-    def _measures_round_trips(self) -> bool:
-        return self.c.is_leader and self._supports(capabilities.LONG_LINKS)
-
     def _leader_fields(self, peer: str) -> Message:
         """Return what a leader adds to its fragments and acknowledgements."""
-        if not self._measures_round_trips():
+        if not self.c.is_leader:
             return {}
         return {"leads": self.c.term, "round_trip": self._estimates[peer].round_trip}
 
@@ -118,7 +111,7 @@ class Fragments:
     ) -> None:
         """Send a message with `size` bytes of data. If a part of it has to wait, `on_sent` is
         called when that has been sent."""
-        if size > self.c.timing.fragment_size and self._supports(capabilities.FRAGMENTS):
+        if size > self.c.timing.fragment_size:
             self._begin(peer, message).on_sent = on_sent
         else:
             self.c.send(peer, message)
@@ -191,7 +184,7 @@ class Fragments:
             if transfer.term != c.term:
                 link.queue.popleft()
                 continue
-            if estimate.lacks_round_trip(c.clock()) and self._measures_round_trips():
+            if estimate.lacks_round_trip(c.clock()) and self.c.is_leader:
                 if link.in_flight:
                     return  # the sample must not wait behind them
                 link.sample = self._send_fragment(peer, link, transfer, 0)

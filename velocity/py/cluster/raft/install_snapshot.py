@@ -12,7 +12,6 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.raft.messages import Kind, Message, append_entries
 from velocity.py.cluster.raft.state_machine import Snapshot
 from velocity.py.runtime.threads import no_op
@@ -33,7 +32,6 @@ class _Outgoing:
     """A snapshot that is being sent to a follower."""
 
     snapshot: Snapshot
-    streamed: bool
     number: int
     acked: int = 0
     sent_at: float | None = None  # when the unacknowledged chunk was last on its way
@@ -154,8 +152,7 @@ class SnapshotTransfer:
                 c.applier.flush()
             return None
         self.number += 1
-        streamed = capabilities.STREAMED_SNAPSHOTS.is_in(c.machine.members.version)
-        self.outgoing[peer] = _Outgoing(c.machine.snapshot(streamed), streamed, self.number)
+        self.outgoing[peer] = _Outgoing(c.machine.snapshot(), self.number)
         return self.outgoing[peer]
 
     def send_chunk(self, peer: str) -> bool:
@@ -180,7 +177,7 @@ class SnapshotTransfer:
             "cluster": c.machine.members.cluster,
             "at": at,
             "rebuild": peer in self._rebuilding,
-            "streamed": transfer.streamed,
+            "streamed": True,  # 0.4.0 reads it
         }
         c.fragments.send(peer, message, len(chunk.data) if isinstance(chunk.data, bytes) else 0)
         return True
@@ -272,7 +269,7 @@ class SnapshotTransfer:
             return None
         self._end_incoming()
         self._open_sinks += 1
-        sink = self.c.machine.snapshot_sink(m.get("streamed", False))
+        sink = self.c.machine.snapshot_sink()
         self.incoming = _Incoming({**m, "data": b""}, peer, sink)
         return self.incoming
 

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from velocity.py.cluster.raft.versions import max_version_of
+from velocity.py.cluster.raft.versions import VERSION
 from velocity.py.wire.values import decoded, encoded
 
 CONFIGURATION = b"\x11"  # type byte of a configuration entry
@@ -29,7 +29,9 @@ class Members(NamedTuple):
         left: The names of removed nodes. Only a new directory can reuse one.
         info: Each node's address, metadata, directory ID, protocol versions and own settings.
         cluster: The cluster ID, or 0 until the first leader has chosen one.
-        version: The protocol version of new entries, which all members can read.
+        version: The protocol version of the entries that follow. In a founder's first
+            configuration it is 1 in every release, because a founder that starts late must apply
+            the log as the others did.
         settings: The cluster's settings (settings.py). Empty until the leader has recorded them.
         agreed: For each setting, the last own value that all members had in common.
     """
@@ -46,6 +48,11 @@ class Members(NamedTuple):
     @property
     def all(self) -> tuple[str, ...]:
         return self.voters + self.learners
+
+    @property
+    def is_established(self) -> bool:
+        """Whether a leader has recorded the cluster ID and the current protocol version."""
+        return bool(self.cluster) and self.version == VERSION
 
     def to_dict(self) -> dict[str, Any]:
         """Return the stored form, which `from_dict` reads."""
@@ -87,14 +94,6 @@ class Members(NamedTuple):
     def with_info(self, name: str, info: Mapping[str, Any]) -> Members:
         """Return a copy in which `info` is merged into that of node `name`."""
         return self._replace(info={**self.info, name: {**self.info.get(name, {}), **info}})
-
-    def upgraded(self) -> Members:
-        """Return a copy with the newest protocol version that all members can read.
-
-        The version never decreases, because the log already has entries in it.
-        """
-        newest = min(max_version_of(self.info.get(name, {})) for name in self.all)
-        return self._replace(version=max(newest, self.version))
 
     def without(self, *names: str) -> Members:
         voters, learners = (tuple(n for n in each if n not in names) for each in self[:2])

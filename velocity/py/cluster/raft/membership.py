@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 from velocity.py.cluster.raft.members import Members, pack_members
 from velocity.py.cluster.raft.messages import Kind, Message
 from velocity.py.cluster.raft.settings import settings_of, with_changes, with_settings
+from velocity.py.cluster.raft.versions import VERSION
 
 if TYPE_CHECKING:
     from velocity.py.cluster.raft.consensus import Consensus
@@ -150,8 +151,7 @@ class Membership:
             if name != c.name and wanted in ("", name) and self._is_fit(name)
         ]
         if able and not self.is_transferring():
-            # Older releases send no reports, and cannot rebuild a node.
-            self.successor = max(able, key=lambda n: (n in c.checksums.reports, c.match_index(n)))
+            self.successor = max(able, key=c.match_index)
             self.transfer_deadline = c.clock() + c.timing.election_timeout
             self._successor_notified = False
 
@@ -167,16 +167,15 @@ class Membership:
         if self.is_transferring() and not self._successor_notified:
             self._successor_notified = self.transfer_leadership(str(self.successor))
         members = c.log.latest_members()[1]
-        needs_id = not members.cluster and c.has_committed_in_term()  # ahead of the first writes
-        if 0 <= now - self.last_check < c.timing.heartbeat and not needs_id:
+        is_urgent = not members.is_established and c.has_committed_in_term()  # ahead of writes
+        if 0 <= now - self.last_check < c.timing.heartbeat and not is_urgent:
             return
-        updated = (
-            members if members.cluster else members._replace(cluster=c.rng.getrandbits(62) + 1)
-        )
+        cluster = members.cluster or c.rng.getrandbits(62) + 1
+        updated = members._replace(cluster=cluster, version=VERSION)
         for name in filter(self.node_info.get, members.all):
             if members.directory_of(name) in (None, self.node_info[name].get("directory")):
                 updated = updated.with_info(name, self.node_info[name])
-        updated = with_settings(members, updated.upgraded())
+        updated = with_settings(members, updated)
         if updated != members:
             self._append_members(updated)
         else:

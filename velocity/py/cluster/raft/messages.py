@@ -20,7 +20,7 @@ class Report(TypedDict):
 
 
 class _Extensions(TypedDict, total=False):
-    """Fields that older releases neither send nor read, in any kind of message."""
+    """Optional fields, in any kind of message."""
 
     time: int
     checksum: Sequence[int]

@@ -1,15 +1,14 @@
 """The settings that belong to a cluster rather than to a node.
 
-Each node reports its own values in its info, and the configuration records those of the cluster
-from protocol version 3 on. A node cannot tell a default from a forgotten setting, so its defaults
-never change the recorded values.
+Each node reports its own values in its info, and the configuration records those of the cluster.
+A node cannot tell a default from a forgotten setting, so its defaults never change the recorded
+values.
 """
 
 from collections import Counter
 from collections.abc import Mapping
 from typing import Any
 
-from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.raft.members import Members
 
 Settings = Mapping[str, Any]
@@ -47,10 +46,9 @@ def with_settings(before: Members, members: Members) -> Members:
 
     A value on which the members merely agree again, as after one was added, changes nothing.
     """
-    if not capabilities.CLUSTER_SETTINGS.is_in(members.version):
-        return members
     if not members.settings:
-        return members._replace(settings=settings_of(members), agreed=_unanimous(members))
+        started = members.without(*(name for name in members.all if not _own(members, name)))
+        return members._replace(settings=settings_of(members), agreed=_unanimous(started))
     if members == before:
         return members
     earlier, now = {**before.agreed, **_unanimous(before)}, _unanimous(members)

@@ -64,10 +64,10 @@ class StateMachine(Protocol):
     def flush(self) -> None:
         """Persist the state."""
 
-    def snapshot(self, streamed: bool) -> Snapshot:
+    def snapshot(self) -> Snapshot:
         """Begin a snapshot that is at least as new as the last `flush`."""
 
-    def snapshot_sink(self, streamed: bool) -> Any:
+    def snapshot_sink(self) -> Any:
         """Return an object whose method `append` stores the next chunk of a snapshot."""
 
     def install_snapshot(self, sink: Any) -> None:

@@ -17,13 +17,9 @@ from velocity.py.wire.values import EncodeCall, decoded
 RUN_MAX = 48  # operations; so many of the largest documents fit one message
 
 
-def encode_ops(ops: Iterable[Op], encode: EncodeCall, in_runs: bool) -> bytes:
+def encode_ops(ops: Iterable[Op], encode: EncodeCall) -> bytes:
     """Encode conditions and writes, with an encoder of calls that have only arguments."""
-    singly = (
-        (kind, [c.name, c._number], id, ttl, expected, fields)
-        for kind, c, id, fields, ttl, expected in ops
-    )
-    return sized_join(b"", [encode(each, {}) for each in (_runs(ops) if in_runs else singly)])
+    return sized_join(b"", [encode(each, {}) for each in _runs(ops)])
 
 
 def _runs(ops: Iterable[Op]) -> Iterator[tuple[Any, ...]]:

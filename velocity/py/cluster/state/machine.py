@@ -26,7 +26,8 @@ from velocity.py.cluster.state.last_write_wins import BATCH_SIZE, Merger, write_
 from velocity.py.cluster.state.outbox import Payload
 from velocity.py.cluster.state.replica import BY_ID, Replica, Reply, Supervisor, is_merge
 from velocity.py.cluster.state.snapshot_source import SnapshotSource
-from velocity.py.cluster.state.snapshots import Sink, Snapshots, remove_leftovers
+from velocity.py.cluster.state.snapshot_stream import StreamSink
+from velocity.py.cluster.state.snapshots import Snapshots, remove_leftovers
 from velocity.py.records.enums import Consistency
 from velocity.py.wire.values import encoded
 
@@ -52,8 +53,8 @@ class DocumentStateMachine:
         applied: Callable[[CallBatch, list[Reply]], None],
     ) -> None:
         """Open the state of the node `name`. The other arguments are those of Replica."""
-        self._on_applied, self._settings, self.name = applied, settings, name
-        self._directory = os.path.join(data_dir, "eventual")
+        self._on_applied, self.name = applied, name
+        directory = os.path.join(data_dir, "eventual")
         # Incremented whenever the log may have changed the set of eventual collections.
         self._catalog_version = 0
         # The last merge call from this node: catalog version, call, arguments without writes.
@@ -64,22 +65,18 @@ class DocumentStateMachine:
             os.path.join(data_dir, "replicated"), settings, members, start, self._on_batch_applied
         )
         try:
-            self.eventual = self._open(self._directory, name)
+            self.eventual = EventualDatabase(EventualConfig(directory, **settings), name)
         except BaseException:
             self.replica.close()
             raise
         self.merger = Merger(self.eventual, name)
-        open_copy = partial(self._open, name="")
-        self.snapshots = Snapshots(data_dir, self.replica, self.eventual, open_copy)
+        self.snapshots = Snapshots(data_dir, self.replica, self.eventual)
         self._arranged = CatalogCursor(self.replica.engine)  # at the last `arrange`
         self.replica.find_eventual = self.eventual.documents_of
         self._follow_catalog()
         if not self.merger.applied[0]:
             self._import_existing()
         self.eventual.backend.alone = len(self.members.all) == 1
-
-    def _open(self, directory: str, name: str) -> EventualDatabase:
-        return EventualDatabase(EventualConfig(directory, **self._settings), name)
 
     def _import_existing(self) -> None:
         """Move eventual documents that predate the cluster from the replica to their own engine.
@@ -264,8 +261,8 @@ class DocumentStateMachine:
         self.eventual.flush()
         self.replica.flush()
 
-    def snapshot(self, streamed: bool) -> SnapshotSource:
-        return self.snapshots.source(streamed)
+    def snapshot(self) -> SnapshotSource:
+        return self.snapshots.source()
 
     def reload(self) -> None:
         """Continue from the stored state, after an engine has rejected a batch for lack of space.
@@ -283,14 +280,14 @@ class DocumentStateMachine:
     def is_discarded(self) -> bool:
         return self.replica.is_discarded
 
-    def snapshot_sink(self, streamed: bool) -> Sink:
-        return self.snapshots.sink(streamed, self.merger)
+    def snapshot_sink(self) -> StreamSink:
+        return self.snapshots.sink(self.merger)
 
-    def install_snapshot(self, sink: Sink) -> None:
+    def install_snapshot(self, sink: StreamSink) -> None:
         sink.install()
         self.eventual.backend.alone = len(self.members.all) == 1
 
-    def close_sink(self, sink: Sink) -> None:
+    def close_sink(self, sink: StreamSink) -> None:
         self.snapshots.close_sink(sink)
         self._catalog_version += 1  # the sink may have arranged the eventual collections
         self._arranged = CatalogCursor(self.replica.engine)

@@ -1,24 +1,19 @@
 """The Raft snapshots that a node is sending and receiving, and the files that they leave."""
 
 import os
-import secrets
 import shutil
-from collections.abc import Callable
 from contextlib import suppress
 from glob import escape as glob_escape
 from glob import glob
 
 from velocity._core.errors import UnavailableError
-from velocity.py.cluster.raft.members import APPLIED, EVENTUAL_META, REPLICA_META
+from velocity.py.cluster.raft.members import APPLIED
 from velocity.py.cluster.state.eventual import EventualDatabase
 from velocity.py.cluster.state.last_write_wins import Merger
 from velocity.py.cluster.state.replica import Replica
-from velocity.py.cluster.state.snapshot_files import FileSink, write_backups
 from velocity.py.cluster.state.snapshot_source import SnapshotSource
 from velocity.py.cluster.state.snapshot_stream import StreamSink, write_stream
 from velocity.py.runtime.files import retry_interrupted
-
-Sink = StreamSink | FileSink
 
 
 def remove_leftovers(data_dir: str) -> None:
@@ -31,24 +26,17 @@ def remove_leftovers(data_dir: str) -> None:
 
 
 class Snapshots:
-    """Creates the sources and sinks of a node. `open_eventual` opens a temporary database."""
+    """Creates the sources and sinks of a node."""
 
-    def __init__(
-        self,
-        data_dir: str,
-        replica: Replica,
-        eventual: EventualDatabase,
-        open_eventual: Callable[[str], EventualDatabase],
-    ) -> None:
-        self._data_dir, self._directory = data_dir, os.path.join(data_dir, "eventual")
-        self._replica, self._eventual, self._open_eventual = replica, eventual, open_eventual
+    def __init__(self, data_dir: str, replica: Replica, eventual: EventualDatabase) -> None:
+        self._data_dir, self._replica, self._eventual = data_dir, replica, eventual
         self._sources: list[SnapshotSource] = []
-        self._sinks: list[Sink] = []  # the last may be receiving, and the others await `close`
+        self._sinks: list[StreamSink] = []  # the last may be receiving; the others await `close`
         self._follows_feed = False  # for the next stream
         self._lacks_space = False  # the disk has filled while a snapshot was being received
 
-    def source(self, streamed: bool) -> SnapshotSource:
-        source = SnapshotSource(self._stream if streamed else self._back_up, self._eventual.flush)
+    def source(self) -> SnapshotSource:
+        source = SnapshotSource(self._stream, self._eventual.flush)
         self._sources = [*(each for each in self._sources if each.thread.is_alive()), source]
         return source
 
@@ -62,20 +50,12 @@ class Snapshots:
             self._follows_feed = not follows_feed  # which retains no old versions on the disk
             raise UnavailableError("too much was written during its transfer", "not-applied")
 
-    def _back_up(self, out: SnapshotSource) -> None:
-        parts = [(self._replica.db, REPLICA_META), (self._eventual, EVENTUAL_META)]
-        write_backups(out, parts, f"{self._directory}.snapshot-{secrets.token_hex(4)}")
-
-    def sink(self, streamed: bool, merger: Merger) -> Sink:
-        sink: Sink
-        if streamed:
-            sink = StreamSink(self._replica, merger, self._lacks_space)
-        else:
-            sink = FileSink(self._replica, merger, self._directory, self._open_eventual)
+    def sink(self, merger: Merger) -> StreamSink:
+        sink = StreamSink(self._replica, merger, self._lacks_space)
         self._sinks.append(sink)
         return sink
 
-    def close_sink(self, sink: Sink) -> None:
+    def close_sink(self, sink: StreamSink) -> None:
         sink.close()
         self._sinks.remove(sink)
         self._lacks_space = False

@@ -13,7 +13,6 @@ from velocity.py.api.collection import Collection
 from velocity.py.cluster.node.admission import admitted
 from velocity.py.cluster.node.calls import CALL_MAX
 from velocity.py.cluster.node.sizes import stored_size
-from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.state.closed import is_deterministic_filter, is_deterministic_update
 from velocity.py.cluster.state.operations import CLAIM
 from velocity.py.cluster.writes.contention import contended
@@ -50,8 +49,7 @@ class Claims:
         """Whether every node can evaluate a claim with these arguments."""
         validator = self._proposer.validators[collection._native_types]
         return (
-            self._proposer.supports(capabilities.CLOSED_OPERATIONS)
-            and is_deterministic_filter(filter)
+            is_deterministic_filter(filter)
             and is_deterministic_update(update, array_filters)
             and (update is None or validator.accepts_update(update, ttl))
         )

@@ -12,7 +12,6 @@ from weakref import WeakValueDictionary
 from velocity._core.errors import UnavailableError
 from velocity._core.limits import check as check_limits
 from velocity._core.waiting import steady_clock
-from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.writes.proposer import Proposer
 
 SLOW_ATTEMPT = 0.1  # seconds; a longer attempt is not repeated without a pause
@@ -68,7 +67,7 @@ class Attempts:
             self._has_turn = self._turn.acquire(timeout=self._proposer.timeout)
             if not self._has_turn:
                 raise contended(self._method)
-        if hopeless and self._proposer.supports(capabilities.CLOSED_OPERATIONS):
+        if hopeless:
             self._pause(2 * duration + PAUSE_MARGIN)
         self._count, self._began = self._count + 1, steady_clock()
 

@@ -16,13 +16,12 @@ from velocity.py.api.backend import SEARCH_CONDITIONS, Admin, Capabilities, Op
 from velocity.py.api.collection import Collection, Filter, Objects
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.handles import CollectionHandle
-from velocity.py.api.methods import METHODS, Call, Method
+from velocity.py.api.methods import Call, Method
 from velocity.py.api.writes import filtered_writes
 from velocity.py.api.writes.dry_run import validate_ops
 from velocity.py.cluster.node import sizes
 from velocity.py.cluster.node.admission import admitted
 from velocity.py.cluster.node.calls import CALL_MAX
-from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.raft.members import APPLIED, REPLICA_META
 from velocity.py.cluster.state.claims import key_of
 from velocity.py.cluster.state.closed import deterministic_part
@@ -53,10 +52,6 @@ from velocity.py.wire.values import call_encoder, encoded
 
 APPLY_TIME = 50e-6  # seconds beyond `timeout` that a call waits for each document that it writes
 SPARE_PART, SPARE_MIN = 16, 8  # a write by filter may find so many more matches than it has counted
-
-
-class NeedsUpgradeError(Exception):
-    """Protocol version 1 cannot carry the effects of this call."""
 
 
 class EffectsBackend(RpcBackend):
@@ -211,9 +206,8 @@ class EffectsBackend(RpcBackend):
             return None
         head = {"method": WRITE_MATCHES, "collections": [collection.name]}
         args, most = (named(collection), filter, update), count + count // SPARE_PART + SPARE_MIN
-        bound = (most,) if self.proposer.supports(capabilities.BOUNDED_MATCHES) else ()
         try:
-            message = call_encoder(head, None, CALL_MAX)((*args, *bound), {})
+            message = call_encoder(head, None, CALL_MAX)((*args, most), {})
         except SchemaError:  # too large for one entry
             return None
         growth = count * len(encoded({"update": update}))
@@ -261,29 +255,11 @@ class EffectsBackend(RpcBackend):
         node, data = self.proposer.node, self.proposer.encode_ops(ops)
         stored = sizes.of_writes(node, ((op[0], op[1].name, op[2], op[3]) for op in ops))
         adds = any(op[3] is not None for op in ops)
+        since, written = self._since or 0, {op[1].name for op in ops}
         with admitted(node, len(data), stored + parts_size(data), adds):
-            return self._propose_admitted(ops, data)
-
-    def _propose_admitted(self, ops: list[Op], data: bytes) -> list[int]:
-        proposer, written = self.proposer, {op[1].name for op in ops}
-        if proposer.supports(capabilities.CLOSED_OPERATIONS):
-            since, holder = self._since or 0, self._attempts.holder
-            return proposer.propose_effects(
-                data, since, self._searches, self._counts, written, holder
+            return self.proposer.propose_effects(
+                data, since, self._searches, self._counts, written, self._attempts.holder
             )
-        if self._searches and any(op[0] == "insert" for op in ops):  # an upsert must be guarded
-            raise NeedsUpgradeError
-        # Release 0.1.0 lacks these kinds. With the plain ones, a removed document is a conflict.
-        listed = [
-            [kind.removesuffix("_if_present"), named(collection), *rest]
-            for kind, collection, *rest in ops
-        ]
-        try:
-            message = proposer.encoder(METHODS["commit"], None)((listed,), {})
-        except SchemaError:  # too large for one entry
-            raise NeedsUpgradeError from None
-        versions: list[int] = proposer.propose(message, written)
-        return versions
 
     def count(self, collection: Collection, filter: Mapping[str, Any]) -> int:
         """Return the number of matches."""
@@ -360,7 +336,6 @@ class EffectsCollection(CollectionHandle):
         if (
             write.limit is None
             and (write.update is None or type(update) is dict)
-            and backend.proposer.supports(capabilities.FILTERED_WRITES)
             and backend.claims.accepts(self, write.filter, update, array_filters)
             and (count := backend.write_everywhere(self, write.filter, update)) is not None
         ):

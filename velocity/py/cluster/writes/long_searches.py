@@ -12,7 +12,6 @@ from typing import Any, NamedTuple
 from velocity._core.engine import Engine, collection_checksum
 from velocity._core.errors import ConflictError
 from velocity.py.api.collection import Collection
-from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.state.operations import Count, Named, Search
 from velocity.py.cluster.writes.proposer import Proposer, named
 from velocity.py.embedded.collection import EmbeddedCollection, direct
@@ -45,10 +44,8 @@ def _in_replica[T](
 
 
 def _is_large(proposer: Proposer, collection: Named) -> bool:
-    """Whether a collection may have long searches, and all nodes can avoid them."""
-    return proposer.supports(capabilities.CHECKSUM_CONDITIONS) and _in_replica(
-        proposer, collection, lambda local: local._size > DOCUMENTS_MAX
-    )
+    """Whether a collection may have long searches."""
+    return _in_replica(proposer, collection, lambda local: local._size > DOCUMENTS_MAX)
 
 
 def _examines_many(local: EmbeddedCollection, filter: Mapping[str, Any], order: Sort) -> bool:

@@ -10,7 +10,6 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.definitions.migration import reject_queue
 from velocity.py.cluster.node.admission import admit
-from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.state.migrations import BEGIN, END, MIGRATE, STEP, SWAP
 from velocity.py.cluster.writes.proposer import Proposer, named
 from velocity.py.embedded.collection import direct
@@ -25,7 +24,6 @@ PAUSE = 5.0  # seconds for which writes go on waiting if this node fails
 
 def migrate(proposer: Proposer, collection: Collection, types: Mapping[str, str]) -> None:
     types = checked_types(types)
-    proposer.require_upgrade(capabilities.NATIVE_TYPES, "migrate a collection to native types")
     reject_queue(collection)  # its read also brings the replica up to date
 
     def is_needed(db: VelocityDB) -> bool:

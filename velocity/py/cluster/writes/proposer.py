@@ -1,12 +1,11 @@
 """Encodes calls, proposes them to the Raft log, and waits for their results."""
 
 import secrets
-import time
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 from velocity._core.engine import records_of
-from velocity._core.errors import ConfigError, UnavailableError
+from velocity._core.errors import UnavailableError
 from velocity._core.limits import check
 from velocity._core.waiting import PendingRequest, Wait, steady_clock
 from velocity.py.api.backend import Op
@@ -15,8 +14,6 @@ from velocity.py.api.methods import Method
 from velocity.py.cluster.node.admission import admitted
 from velocity.py.cluster.node.calls import CALL_MAX
 from velocity.py.cluster.node.node import Node
-from velocity.py.cluster.raft import capabilities
-from velocity.py.cluster.raft.capabilities import Capability
 from velocity.py.cluster.raft.settings import in_effect
 from velocity.py.cluster.state.effects import encode_ops
 from velocity.py.cluster.state.operations import EFFECTS, PART, PAUSE, RECORDS, Count, Named, Search
@@ -28,7 +25,6 @@ from velocity.py.wire.frames import MESSAGE_MAX
 from velocity.py.wire.values import EncodeCall, call_encoder, encoded
 
 PART_SIZE = 512 << 10  # bytes of writes per entry; small enough not to delay other calls for long
-UPGRADE_WAIT, UPGRADE_POLL = 3.0, 0.02  # seconds; a new cluster also begins with version 1
 
 
 def named(collection: Collection) -> Named:
@@ -63,16 +59,6 @@ class Proposer:
         size: int | None = in_effect(self.node.members, "quorum_size", self.config.quorum_size)
         return size
 
-    def supports(self, capability: Capability) -> bool:
-        """Whether all nodes have a capability."""
-        return capability.is_in(self.node.replica.members.version)
-
-    def reaches(self, capability: Capability) -> bool:
-        """Like `supports`, but a result of False is current. Raises UnavailableError."""
-        if not self.supports(capability):
-            self.node.before_read(self.timeout)
-        return self.supports(capability)
-
     def encoder(self, method: Method, collection: Collection | None, **fields: Any) -> EncodeCall:
         """Return an encoder for the calls of a method, which may have additional fields."""
         head: dict[str, Any] = {"method": method.wire, **fields}
@@ -82,9 +68,7 @@ class Proposer:
 
     def has_types(self, collection: Collection | None) -> bool:
         """Whether the calls of a collection, or of the database, are encoded with native types."""
-        if collection is None:
-            return self.supports(capabilities.NATIVE_TYPES)
-        return collection._native_types
+        return collection is None or collection._native_types
 
     def needs_extra_acks(self, name: str) -> bool:
         """Whether a collection's writes wait for more nodes than a majority."""
@@ -120,7 +104,7 @@ class Proposer:
 
     def encode_ops(self, ops: Sequence[Op]) -> bytes:
         """Encode conditions and writes for `propose_effects`."""
-        return encode_ops(ops, self._encode_op, in_runs=self.supports(capabilities.EFFECT_RUNS))
+        return encode_ops(ops, self._encode_op)
 
     def propose_effects(
         self,
@@ -137,28 +121,8 @@ class Proposer:
         versions: list[int] = self.propose(message, written, holder)
         return versions
 
-    def await_upgrade(self, capability: Capability) -> bool:
-        """Return whether the cluster has this capability soon. Raises UnavailableError."""
-        if self.reaches(capability):  # it waits for a leader, without which no upgrade begins
-            return True
-        deadline = steady_clock() + min(self.timeout, UPGRADE_WAIT)
-        while not self.supports(capability) and steady_clock() < deadline:
-            time.sleep(UPGRADE_POLL)
-        return self.supports(capability)
-
-    def require_upgrade(self, capability: Capability, purpose: str) -> None:
-        """Raise ConfigError unless the cluster has this capability soon."""
-        if not self.await_upgrade(capability):
-            raise ConfigError(
-                f"all nodes must run VelocityDB {capability.release} or later to {purpose}. "
-                "Finish the upgrade of the cluster, or start its missing nodes"
-            )
-
     def propose_records(self, collection: Collection, documents: Any) -> None:
         """Implement `Backend.load`, in as many entries as the size of the documents requires."""
-        self.require_upgrade(
-            capabilities.RECORD_LOADS, "store documents with their versions and times"
-        )
         records_of(documents)  # validates them
         data = encoded({"documents": documents})
         with admitted(self.node, len(data), parts_size(data)):
@@ -182,10 +146,9 @@ class Proposer:
 
         Returns False if another call has paused them first.
         """
-        scope = [names] if self.supports(capabilities.SCOPED_PAUSES) else []
         try:
             reply = self.propose(
-                _call(PAUSE, holder, seconds, *scope, collections=names), (), holder
+                _call(PAUSE, holder, seconds, names, collections=names), (), holder
             )
         except UnavailableError:
             raise self.node.unavailable("not-applied") from None

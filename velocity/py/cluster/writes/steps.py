@@ -14,7 +14,6 @@ from velocity.py.api.writes.attempts import Attempts
 from velocity.py.cluster.node.admission import admit, admitted
 from velocity.py.cluster.node.calls import CALL_MAX
 from velocity.py.cluster.node.proposals import EXPIRE
-from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.state.steps import (
     ABANDON,
     END_FILL,
@@ -61,8 +60,6 @@ def prepare_schema(proposer: Proposer, collection: Collection, schema: Schema | 
 def _prepare(
     proposer: Proposer, collection: Collection, method: str, definition: Any, is_essential: bool
 ) -> None:
-    if not proposer.supports(capabilities.BOUNDED_STEPS):
-        return
     message = _step(proposer, collection, method, definition)
     starts = steps = failures = 0
     while True:
@@ -123,7 +120,7 @@ def complete_fill(proposer: Proposer, collection: Collection) -> None:
 def fill(proposer: Proposer, collection: Collection) -> Iterator[None]:
     """Complete a collection's pending fill, if it has one. Yield after each step."""
     attempts = Attempts("evolve", cause="installations of snapshots")
-    while proposer.supports(capabilities.BOUNDED_STEPS) and attempts.begin():
+    while attempts.begin():
         local = proposer.node.replica.reading(lambda db: _in_replica(db, collection))
         try:
             with evolve.filling():
@@ -177,8 +174,6 @@ def expire(proposer: Proposer) -> bool:
     entries of those that are already removed.
     """
     node = proposer.node
-    if not proposer.supports(capabilities.BOUNDED_STEPS):
-        return False
     listed, has_more = node.replica.reading(lambda _: node.replica.steps.list_expired())
     if not listed:
         return has_more

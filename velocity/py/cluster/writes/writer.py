@@ -1,32 +1,26 @@
 """Decides how a write reaches the Raft log: as the call itself, or as its effects."""
 
 from collections.abc import Iterable, Mapping, Sequence
-from contextlib import closing, suppress
+from contextlib import closing
 from typing import Any
 
-from velocity._core.errors import ConfigError, ConflictError, ConsistencyError, SchemaError
+from velocity._core.errors import ConsistencyError, SchemaError
 from velocity.py.api.backend import SEARCH_CONDITIONS
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import Method
-from velocity.py.api.writes.revisions import expects_revision
 from velocity.py.cluster.node import sizes
 from velocity.py.cluster.node.admission import adds_data, admitted
 from velocity.py.cluster.node.node import Node
-from velocity.py.cluster.raft import capabilities
 from velocity.py.cluster.state.closed import is_deterministic
 from velocity.py.cluster.writes.claims import Claims
 from velocity.py.cluster.writes.contention import Attempts, Turns
-from velocity.py.cluster.writes.evaluation import (
-    EffectsBackend,
-    NeedsUpgradeError,
-)
+from velocity.py.cluster.writes.evaluation import EffectsBackend
 from velocity.py.cluster.writes.migration import migrate
 from velocity.py.cluster.writes.proposer import Proposer
 from velocity.py.cluster.writes.transactions import CommitBackend
 from velocity.py.cluster.writes.validation import check_catalog_change
 from velocity.py.config.settings import Config
-from velocity.py.language.projections import returned_part
 from velocity.py.records.operation import BatchOperation
 from velocity.py.records.results import Compare
 from velocity.py.rpc.dispatch import WireCall, execute
@@ -53,15 +47,9 @@ class Writer:
         kwargs: Mapping[str, Any],
     ) -> Any:
         """Return the result of a call. `collection` is None for a call of the database."""
-        if method.commits and any(op[0] in SEARCH_CONDITIONS for op in args[0]):
-            # The change counts of a commit differ between nodes. A newer client then revalidates.
-            needed = capabilities.TRANSACTION_QUERIES
-            if method.name == "commit" or not self.proposer.await_upgrade(needed):
-                raise ConsistencyError(
-                    "a transaction on replicated collections can read documents only by id, unless "
-                    "the client and all nodes run VelocityDB 0.3.0 or later. Upgrade them, or use "
-                    "scan, find and count outside the transaction"
-                )
+        if method.name == "commit" and any(op[0] in SEARCH_CONDITIONS for op in args[0]):
+            # Its change counts differ between nodes. On this error, a transaction revalidates.
+            raise ConsistencyError("a replicated commit with queries must be revalidated")
         if method.name == "migrate_types" and collection is not None:
             return migrate(self.proposer, collection, *args, **kwargs)
         if method.name == "load" and collection is not None:
@@ -78,18 +66,7 @@ class Writer:
             head = non_native_field(args, kwargs)
             encode = call_encoder(head, default, MESSAGE_MAX, self.proposer.has_types(collection))
             args, kwargs = arguments_of(encode((*args,), {**kwargs}))
-        try:
-            return self._evaluate(method, collection, args, kwargs)
-        except NeedsUpgradeError:
-            pass
-        rest = dict(kwargs)  # 0.1.0 lacks the argument that selects the fields to return
-        fields = rest.pop("fields", None) if method.claims else None
-        try:
-            message = self._encode(method, collection, args, rest)
-            result = self._propose_call(method, collection, args, rest, message)
-        except ConflictError:  # the upgrade has finished in the meantime
-            return self._evaluate(method, collection, args, kwargs)
-        return result if fields is None else returned_part(fields)(result)
+        return self._evaluate(method, collection, args, kwargs)
 
     def write_deterministic(
         self, method: Method, collection: Collection | None, message: bytes
@@ -99,8 +76,7 @@ class Writer:
         if method.changes_catalog:
             check_catalog_change(method, collection, args, kwargs)
         elif not self.is_ready(method.name, args, kwargs, _all_native(method, collection, args)):
-            with suppress(NeedsUpgradeError):
-                return self._evaluate(method, collection, args, kwargs)
+            return self._evaluate(method, collection, args, kwargs)
         return self._propose_call(method, collection, args, kwargs, message)
 
     def is_ready(
@@ -128,11 +104,6 @@ class Writer:
         kwargs: Mapping[str, Any],
         message: bytes,
     ) -> Any:
-        if expects_revision(method.name, args, kwargs):  # its effects need protocol version 2
-            raise ConfigError(
-                "all nodes must run VelocityDB 0.2.0 or later for this write with "
-                "expected_revision. Finish the upgrade of the cluster, or start its missing nodes"
-            )
         node, name = self.proposer.node, None if collection is None else collection.name
         extra = sizes.of_call(node, method.name, name, args, kwargs)
         with admitted(node, len(message), extra, adds_data(method.name, args, kwargs)):

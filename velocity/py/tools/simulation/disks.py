@@ -204,12 +204,12 @@ class SimulatedStateMachine:
             self.disk.step(*entry)
         self.unsynced = []
 
-    def snapshot(self, streamed: bool) -> SnapshotChunks:
+    def snapshot(self) -> SnapshotChunks:
         """Return three chunks, each of which holds the entire state."""
         self._require_state("a snapshot was sent")
         return SnapshotChunks(self.applied, [self.live.copy()] * 3)
 
-    def snapshot_sink(self, streamed: bool) -> list[State]:
+    def snapshot_sink(self) -> list[State]:
         return _Sink(self._make_space)
 
     def _make_space(self) -> None:

@@ -167,11 +167,11 @@ class EventualStateMachine:
         self.merger.store()
         self.sync()
 
-    def snapshot(self, streamed: bool) -> SnapshotChunks:
+    def snapshot(self) -> SnapshotChunks:
         self.flush()
         return SnapshotChunks(self.applied, [*records_of(self.db)])
 
-    def snapshot_sink(self, streamed: bool) -> list[Record]:
+    def snapshot_sink(self) -> list[Record]:
         return []
 
     def close_sink(self, sink: list[Record]) -> None:

@@ -18,9 +18,9 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.api.queue import job, late_claims, queue, schedules, state, transactional
 from velocity.py.api.queue.arguments import SECONDS_MAX
 from velocity.py.cluster.node.space import Report
-from velocity.py.cluster.raft.capabilities import NEWEST_VERSION
 from velocity.py.cluster.raft.entries import CallBatch, pack
 from velocity.py.cluster.raft.members import Members
+from velocity.py.cluster.raft.versions import VERSION
 from velocity.py.cluster.state.fences import FENCE
 from velocity.py.cluster.state.operations import Pause
 from velocity.py.cluster.state.replica import Failure, Reply
@@ -60,7 +60,7 @@ class ReplicaWorld:
     def __init__(self, size: int, seed: int) -> None:
         self._seed, self._random = seed, random.Random(seed)
         names = tuple(f"n{number}" for number in range(1, size + 1))
-        self.members = Members(names, version=NEWEST_VERSION)
+        self.members = Members(names, version=VERSION)
         self.now = EPOCH  # the cluster's time
         self.log: list[bytes] = []
         self.count: Counter[str] = Counter()
@@ -285,7 +285,7 @@ class ReplicaWorld:
 
     def _append(self, session: int, number: int, calls: list[bytes], is_late: bool = False) -> None:
         margin = self._random.choice([0, -SECOND] if is_late else [1, SECOND])
-        batch = CallBatch(session, number, number, self.now, calls, NEWEST_VERSION)
+        batch = CallBatch(session, number, number, self.now, calls, VERSION)
         self.log.append(pack(batch._replace(deadline=self.now + margin)))
 
     def injects(self, fault: str) -> bool:

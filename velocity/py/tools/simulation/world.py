@@ -14,11 +14,11 @@ from collections.abc import Callable
 from itertools import permutations
 from typing import Any
 
-from velocity.py.cluster.raft.capabilities import FRAGMENTS, NEWEST_VERSION
 from velocity.py.cluster.raft.lag import DRIFT
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.raft.messages import Kind
 from velocity.py.cluster.raft.timing import Timing
+from velocity.py.cluster.raft.versions import VERSION
 from velocity.py.tools.simulation.disks import REQUEST, InvariantViolation
 from velocity.py.tools.simulation.invariants import Invariants, pick
 from velocity.py.tools.simulation.links import SlowLinks
@@ -50,7 +50,7 @@ class World(Invariants):
     def __init__(self, nodes: int, seed: int, changes: bool = True) -> None:
         names = tuple(f"n{number}" for number in range(1, nodes + 1))
         self.random = choose = random.Random(seed)
-        version = NEWEST_VERSION - (seed % 4 == 0)
+        version = VERSION - (seed % 4 == 0)  # as after an upgrade
         super().__init__(Members(names, cluster=self.cluster, version=version))
         self.now = 0.0
         self.changes, self.size, self.next = changes, nodes, nodes + 1
@@ -314,10 +314,9 @@ class World(Invariants):
 
     def _check_progress(self) -> None:
         """A write must complete if it takes a second on each link, and if one disk hangs."""
-        if FRAGMENTS.is_in(self.members.version):
-            self.slow.rates = dict.fromkeys(permutations(self.sites, 2), SLOW_RATE)
-            self._complete_write(self.random.choice(self.members.all), SLOW_RATE, "slow links")
-            self._finish()
+        self.slow.rates = dict.fromkeys(permutations(self.sites, 2), SLOW_RATE)
+        self._complete_write(self.random.choice(self.members.all), SLOW_RATE, "slow links")
+        self._finish()
         if len(self.members.voters) >= 3:
             hung, other = self.random.sample(self.members.voters, 2)
             self.sites[hung].hang_disk(math.inf)

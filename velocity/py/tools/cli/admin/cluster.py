@@ -271,8 +271,8 @@ def run_members(options: argparse.Namespace) -> int:
     if on_terminal():
         for row, member in zip(rows, members):
             lag = lags.get(member.node_id)
-            row.insert(4, "" if lag is None else f"{lag:.1f} s")
-    _print_rows(["node", "address", "state", "role", "lag", "error"], rows)
+            row[4:4] = "" if lag is None else f"{lag:.1f} s", str(member.protocol or "")
+    _print_rows(["node", "address", "state", "role", "lag", "protocol", "error"], rows)
     return 0
 
 
