@@ -12,7 +12,7 @@ from velocity._core.engine import QueryResult
 from velocity._core.limits import checked, remaining
 from velocity.py.api.collection import REQUIRED, Collection
 from velocity.py.api.methods import METHODS, Access, Method, method_names
-from velocity.py.api.writes.revisions import EXPECTED_REVISION, revision_option
+from velocity.py.api.writes.revisions import EXPECTED_REVISION
 from velocity.py.language.arguments import has_operators
 from velocity.py.records.results import CASRequest
 from velocity.py.records.staleness import stale
@@ -159,7 +159,9 @@ def compare_and_swap(
         id, value, expected_revision = id.key, id.value, id.expected_revision
     if consistency is not None or (value is None and type(id) is not str):
         return None
-    return "compare_and_swap", (id, *wanted), revision_option(expected_revision)
+    # A node batches only the calls without the argument.
+    options = {} if expected_revision is None else {EXPECTED_REVISION: expected_revision}
+    return "compare_and_swap", (id, *wanted), options
 
 
 _REWRITTEN: dict[str, Callable[..., _Rewritten]] = {

@@ -387,7 +387,7 @@ class CollectionDocuments(CollectionDefinition):
         return filtered_writes.as_written(op, version)
 
     def _swap_request(self, request: Any, consistency: Any, revision: Any = None) -> CASResult:
-        from velocity.py.api.writes.revisions import check_request_alone, revision_option
+        from velocity.py.api.writes.revisions import check_request_alone
         from velocity.py.records.results import CASRequest
 
         if not isinstance(request, CASRequest):
@@ -396,8 +396,13 @@ class CollectionDocuments(CollectionDefinition):
             )
         check_request_alone(revision)
         swap = request.expected, request.value, request.expected_version, request.replace
-        option = revision_option(request.expected_revision)
-        return self.compare_and_swap(request.key, *swap, request.ttl, consistency, **option)
+        return self.compare_and_swap(
+            request.key,
+            *swap,
+            request.ttl,
+            consistency,
+            expected_revision=request.expected_revision,
+        )
 
     def _get_for_write(self, id: str) -> Document | None:
         """Like `get`, but the caller must validate a document with a write."""

@@ -428,13 +428,13 @@ class Transaction:
             expected_revision: The `revision` that the document must have. It does not match once
                 this transaction has written the document.
         """
-        from velocity.py.api.writes.revisions import check_request_alone, revision_option
+        from velocity.py.api.writes.revisions import check_request_alone
         from velocity.py.records.results import CASRequest
 
         if isinstance(id, CASRequest):
             check_request_alone(expected_revision)
             *request, revision = vars(id).values()
-            return self.compare_and_swap(collection, *request, **revision_option(revision))
+            return self.compare_and_swap(collection, *request, expected_revision=revision)
         document = self._document(collection, id)
         default, native_types = self._db._backend.default, self._native_types_of(collection)
         swap = Swap(

@@ -1,8 +1,4 @@
-"""The argument `expected_revision` in calls that are passed on.
-
-Earlier releases do not know it, so it must reach neither their servers, nor the Raft log, nor a
-subclass that overrides a method, unless the application has used it.
-"""
+"""The argument `expected_revision` in calls that are passed on."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
@@ -11,11 +7,6 @@ from velocity._core.errors import SchemaError
 from velocity.py.records.results import CASRequest, Compare
 
 EXPECTED_REVISION = "expected_revision"
-
-
-def revision_option(revision: str | None) -> dict[str, Any]:
-    """Return the keyword arguments that pass a revision on."""
-    return {} if revision is None else {EXPECTED_REVISION: revision}
 
 
 def check_request_alone(revision: str | None) -> None:
