@@ -230,7 +230,7 @@ def test_an_unread_watch_continues_after_the_history_is_discarded(tmp_path, leve
                 assert [event.id for event in drain(watch)] == [id]
 
 
-def test_a_claim_builds_the_index_for_a_key_limit_that_was_stored_without_it(tmp_path):
+def test_opening_a_queue_builds_the_index_that_its_key_limit_lacks(tmp_path):
     """Release 0.3.0 stores it so."""
     with Cluster(tmp_path, 1) as cluster:
         queue = cluster.nodes["n1"].queue("jobs")
@@ -238,4 +238,5 @@ def test_a_claim_builds_the_index_for_a_key_limit_that_was_stored_without_it(tmp
         queue.put("now", key="k")
         assert queue.claim() is None
         cluster.nodes["n1"]["jobs"].update(SETTINGS, {"$set": {"key_limit": 2}})
-        assert queue.claim().body == "now"
+        with velocity.connect(cluster.addresses["n1"], timeout=DEADLINE) as client:
+            assert client.queue("jobs").claim(wait=DEADLINE).body == "now"

@@ -101,7 +101,6 @@ class Method:
     names_collection: bool = False
     _is_composed: bool = False  # its general form only calls other methods of its handle
     _summarizes: bool = False  # its result has no documents, and does not depend on their order
-    _makes_table: bool = False  # its result has a column for each field
     _has_id_order: bool = False  # its result is in id order unless it has a filter or a sort
     _follows_writes: bool = False  # it reads the changes, so a snapshot does not have it
     _merges: bool = False  # it may change some fields of a document, and so store all again
@@ -237,8 +236,8 @@ _TABLE = (
     _collection("backfill", _WRITE, wire="_backfill", internal=True),
     # Columns
     _collection("column", _READ, **_COLUMNS),
-    _collection("to_arrow", _READ, _makes_table=True, **_COLUMNS),
-    _collection("to_pandas", _READ, _makes_table=True, **_COLUMNS),
+    _collection("to_arrow", _READ, **_COLUMNS),
+    _collection("to_pandas", _READ, **_COLUMNS),
     _collection("import_file", _WRITE, wire=None),
     _collection("export_file", _READ, wire=None, traced=True, _is_composed=True),
     _collection("put_arrow", _WRITE, traced=True, bounded=True),

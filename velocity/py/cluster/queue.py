@@ -12,7 +12,7 @@ from velocity._core.errors import NotFoundError, QueryError
 from velocity.py.api.definitions.indexes import index_definition
 from velocity.py.api.methods import METHODS
 from velocity.py.api.queue import events
-from velocity.py.api.queue.documents import DUE_INDEX, KEY_INDEX, SETTINGS, SLOT_INDEX
+from velocity.py.api.queue.documents import DUE_INDEX, KEY_INDEX, SLOT_INDEX
 from velocity.py.api.queue.records import NOTHING_TAKEN, ClaimRequest, Taken
 from velocity.py.api.queue.ruled import RuledJobStore
 from velocity.py.api.queue.settings import lacks_slot_index, store_settings
@@ -52,7 +52,6 @@ class ReplicatedJobStore(RuledJobStore):
         self._node, self._proposer = jobs._node, jobs._backend.writer.proposer
         self._encode = {verb: self._proposer.encoder(each, jobs) for verb, each in VERBS.items()}
         self._has_due_index = False
-        self._indexed_for: int | None = None  # the stamp of the settings whose index exists
         self._next_writes: dict[int, Callable[[], None]] = {}  # by thread
 
     def time(self) -> int:
@@ -61,7 +60,6 @@ class ReplicatedJobStore(RuledJobStore):
     def wait(self, topics: Sequence[str], duration: int) -> int:
         with self._node.listeners.waiting():
             self._catch_up()  # fails on a partitioned node
-            self._require_slot_index()
             return self._read(lambda local: EngineJobStore(local).wait(topics, duration))
 
     @contextmanager
@@ -105,7 +103,6 @@ class ReplicatedJobStore(RuledJobStore):
         while limit > CLAIMS_WHEN_FULL and not self._fits(limit * CLAIM_GROWTH):
             limit //= 2
         message = self._message("take", *request._replace(topics=topics, limit=limit, resent=False))
-        self._require_slot_index()
         if request.resent and (taken := self._taken_before(request)):
             return taken
         if not self._read(lambda local: _has_work(local, topics)):
@@ -136,8 +133,7 @@ class ReplicatedJobStore(RuledJobStore):
             case "take", _:
                 request = ClaimRequest(*args)
                 local = self.jobs._in_replica()
-                has_indexes = self._has_due_index and self._indexed_for == _settings_stamp(local)
-                fits = has_indexes and self._fits(request.limit * CLAIM_GROWTH)
+                fits = self._has_due_index and self._fits(request.limit * CLAIM_GROWTH)
                 return fits and _has_work(local, request.topics)
             case "apply", [events.RENEW, *_]:
                 return True
@@ -178,14 +174,6 @@ class ReplicatedJobStore(RuledJobStore):
         elif is_kept:
             admit_kept(self._node, len(jobs))
 
-    def _require_slot_index(self) -> None:
-        """Release 0.3.0 stores a `key_limit` without it, and then jobs may stay blocked."""
-        stamp = self._read(_settings_stamp)
-        if stamp != self._indexed_for:
-            if self._read(lacks_slot_index):
-                self._require_index(SLOT_INDEX)
-            self._indexed_for = stamp
-
     def _require_index(self, index: dict[str, Any]) -> None:
         """It is not subject to max_memory, because the queue must be drained."""
         if all(each.name != index["name"] for each in self._read(lambda local: local.indexes)):
@@ -200,11 +188,6 @@ class ReplicatedJobStore(RuledJobStore):
             return self._proposer.propose(message, [self.jobs.name], None, meanwhile)
         finally:
             self.jobs._backend.writes.count += 1
-
-
-def _settings_stamp(local: EmbeddedCollection) -> int:
-    settings = local.get(SETTINGS)
-    return 0 if settings is None else settings._stamp
 
 
 def _has_work(local: EmbeddedCollection, topics: Sequence[str]) -> bool:

@@ -138,7 +138,10 @@ def _make_queue(db: VelocityDB, jobs: Collection, level: Consistency | None, cre
 
 
 def _adopt_rules(state: QueueState) -> None:
-    """A copy may have brought the rules of a queue to a backend that would ignore them."""
+    """Prepare the backend for the stored rules, and build the index that a `key_limit` lacks.
+
+    A copy may have brought them to a backend that would ignore them.
+    """
     if state.jobs.get(SETTINGS) is not None:
         with contextlib.suppress(PermissionDeniedError, ReadOnlyError):
             state.require_rules(f"queue {state.jobs.name!r} has stored rules, so it")
