@@ -26,10 +26,7 @@ RETURNED = {
     "velocity.py.server.serving.Server": "velocity.serve",
 }
 # The members that an entry omits.
-OMITTED = {
-    "velocity.Collection": {"level"},
-    "velocity.VelocityDB": members(velocity.Collection),
-}
+OMITTED = {"velocity.VelocityDB": members(velocity.Collection)}
 # Pages whose classes repeat the methods of other classes, or are described on another page.
 NAMES_ONLY = {"api", "asyncio", "backend", "exceptions", "typed-collections"}
 

@@ -270,7 +270,7 @@ class CollectionBase:
     def name(self) -> str:
         """The collection's name."""
     @property
-    def level(self) -> int:
+    def _level(self) -> int:
         """The consistency level as a number: 0 local, 1 eventual, 2 quorum, 3 strong."""
     @property
     def _stale(self) -> bool: ...

@@ -23,10 +23,10 @@ def test_values_change_and_everything_else_stays(db):
     old.put("a", {"lines": [{"net": "19.90"}, {"net": 0.1}, {"net": None}, {}]}, ttl=3600)
     old.update("a", {"due": "2026-03-01", "at": "2026-03-01T08:30:00", "note": "1.5"})
     old.put("b", {})
-    level = old.level
+    level = old.consistency
     before = [(each.id, each.version, each._times) for each in old.scan()]
     new = old.migrate_types({"lines.net": "decimal", "due": "date", "at": "naive_time"})
-    assert new.native_types and db["orders"].native_types and new.level == level
+    assert new.native_types and db["orders"].native_types and new.consistency == level
     assert [(each.id, each.version, each._times) for each in new.scan()] == before
     assert new["a"].fields == {
         "lines": [{"net": Decimal("19.90")}, {"net": Decimal("0.1")}, {"net": None}, {}],

@@ -376,7 +376,7 @@ def _with_level(find: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
     """Return a collection that knows its level, which a client would fetch on first use."""
     collection = find(*args, **kwargs)
     with suppress(VelocityError):  # the collection may just have been created
-        _ = collection.level
+        _ = collection.consistency
     return collection
 
 

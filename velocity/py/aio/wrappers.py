@@ -71,11 +71,6 @@ class AsyncCollectionBase[C: Collection | TypedCollection[Any]](AsyncWrapper[C],
         return self._sync.name
 
     @property
-    def level(self) -> int:
-        """The consistency level as a number: 0 local, 1 eventual, 2 quorum, 3 strong."""
-        return self._sync.level
-
-    @property
     def consistency(self) -> Consistency:
         """The consistency level of all writes, and of reads that do not specify a weaker one."""
         return self._sync.consistency

@@ -59,7 +59,7 @@ class CollectionHandle(Collection):
         return self._identity[1]
 
     @property
-    def level(self) -> int:
+    def _level(self) -> int:
         return self._identity[2]
 
     @property
@@ -86,8 +86,8 @@ class ProxyCollection(CollectionHandle):
         self._inner, self._around = inner, around
 
     @property
-    def level(self) -> int:
-        return self._inner.level
+    def _level(self) -> int:
+        return self._inner._level
 
     @property
     def _native_types(self) -> bool:

@@ -243,7 +243,7 @@ _TABLE = (
     _collection("put_arrow", _WRITE, traced=True, bounded=True),
     # A collection's definition
     _collection("name", _READ, wire=None, is_property=True),
-    _collection("level", _READ, is_property=True),
+    _collection("level", _READ, internal=True),
     _collection("consistency", _READ, is_property=True),
     _collection("native_types", _READ, wire=None, is_property=True),
     _collection("change_count", _READ, is_property=True),

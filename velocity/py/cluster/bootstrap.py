@@ -36,7 +36,7 @@ def bootstrap(engine: Engine, config: Config, cluster: ClusterConfig) -> None:
     """
     directory, names = str(config.data_dir), engine.list_collections()
     handles = {name: CollectionBase(engine, name) for name in names}
-    moved = [name for name, each in handles.items() if each.level != Consistency.LOCAL._level]
+    moved = [name for name, each in handles.items() if each._level != Consistency.LOCAL._level]
     if not moved:
         return
     target = os.path.join(directory, "replicated")
@@ -44,7 +44,7 @@ def bootstrap(engine: Engine, config: Config, cluster: ClusterConfig) -> None:
         _check_first_node(directory, moved, cluster)
         for name in moved:
             unique = [index.name for index in stored_indexes(handles[name]) if index.unique]
-            if unique and handles[name].level == Consistency.EVENTUAL._level:
+            if unique and handles[name]._level == Consistency.EVENTUAL._level:
                 raise ConfigError(
                     f"{directory}: eventual collection {name!r} has the unique index "
                     f"{unique[0]!r}, which a cluster cannot enforce. Drop the index, or remove "

@@ -95,7 +95,7 @@ class ConsistencyRouter(EmbeddedBackend):
         if name in self.eventual.numbers:
             return self.eventual
         try:
-            level = self.node.replica.inspecting(itemgetter(name)).level
+            level = self.node.replica.inspecting(itemgetter(name))._level
         except NotFoundError:
             return None
         if level != Consistency.EVENTUAL._level:

@@ -72,7 +72,7 @@ class NodeSnapshot(RpcSnapshot):
         else:
             with self._reading():
                 handle = self._in_replica(name)
-        return RpcSnapshotCollection(self, name, handle._number, handle.level)
+        return RpcSnapshotCollection(self, name, handle._number, handle._level)
 
     def conversation(self) -> NodeConversation:
         return NodeConversation(self)

@@ -89,7 +89,7 @@ class Migration:
 
     def create_copy(self, name: str) -> CollectionBase:
         self._check_space([])
-        self._engine.create_collection(name, self._collection.level, self.after)
+        self._engine.create_collection(name, self._collection._level, self.after)
         return CollectionBase(self._engine, name)
 
     def has_definition_of(self, copy: CollectionBase) -> bool:

@@ -298,7 +298,7 @@ class RpcCollection(CollectionHandle):
 
     _backend: RpcBackend
     _documents: DocumentCalls
-    _level: int | None = None  # constant, and read on first use
+    _known_level: int | None = None  # constant, and read on first use
     _first_match = first_match
     _native_types = False
 
@@ -307,10 +307,10 @@ class RpcCollection(CollectionHandle):
         self._native_types = is_native_number(number)
 
     @property
-    def level(self) -> int:
-        if self._level is None:
-            self._level = int(self._backend.call("level", self))
-        return self._level
+    def _level(self) -> int:
+        if self._known_level is None:
+            self._known_level = int(self._backend.call("level", self))
+        return self._known_level
 
     def _intercept(
         self,

@@ -148,6 +148,10 @@ def _backfill(collection: Collection, session: Session, id: Any, filter: Any, fi
     return collection._backfill(id, filter, fields)
 
 
+def _level(collection: Collection, session: Session) -> int:
+    return collection._level
+
+
 def _first_match(collection: Collection, session: Session, filter: Any, sort: Any) -> Any:
     return collection._first_match(filter, sort)
 
@@ -310,6 +314,7 @@ HANDLERS: dict[str, Callable[..., Any]] = {
     "create_collection": _create_collection,
     "expire": _expire,
     "first_match": _first_match,
+    "level": _level,
     "load": _load,
     "migrate_types": _migrate_types,
     "open_cursor": _open_cursor,

@@ -95,7 +95,7 @@ class RpcSnapshotCollection(RpcCollection):
 
     def __init__(self, backend: RpcSnapshot, name: str, number: int, level: int) -> None:
         super().__init__(backend, name, number)
-        self._level = level
+        self._known_level = level
 
     @property
     def _documents(self) -> DocumentCalls:  # type: ignore[override]

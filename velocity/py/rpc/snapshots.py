@@ -90,7 +90,7 @@ class ServedSnapshot:
         for name in catalog:
             with suppress(HistoryLostError, NotFoundError):  # it was dropped concurrently
                 handle = self.collection(name)
-                catalog[name] = [handle._number, handle.level]
+                catalog[name] = [handle._number, handle._level]
         return catalog
 
     def collection(self, name: str) -> Collection:

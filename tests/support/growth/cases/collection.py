@@ -228,7 +228,6 @@ COLUMNS = {
 }
 DEFINITION = {
     "name": Case(lambda d: d.users.name),
-    "level": Case(lambda d: d.users.level >= 0),
     "native_types": Case(lambda d: not d.users.native_types),
     "consistency": Case(lambda d: d.users.consistency is not None),
     "change_count": Case(lambda d: d.users.change_count >= 0, needs=("change_count",)),

@@ -65,6 +65,7 @@ def revalidate(d: Dataset) -> list[int]:
 CASES = {
     "scan_page": Case(lambda d: send(d, "scan_page", d.users, b"u", None, False, 10, False)[0]),
     "first_match": Case(lambda d: send(d, "first_match", d.users, ten(d), "n"), indexed=True),
+    "level": Case(lambda d: send(d, "level", d.users) >= 0),
     "open_cursor": Case(open_cursor, bounds=ONE_SLICE),
     "read_cursor": Case(lambda d: d.prepared("read_cursor", d.users, number=1), before=open_cursor),
     "close_snapshot": Case(

@@ -200,7 +200,7 @@ cdef class CollectionBase:
         return bool(self._number & NUMBER_NATIVE)
 
     @property
-    def level(self):
+    def _level(self):
         return self.c.level
 
     @property

@@ -127,7 +127,7 @@ def sample(collection: Collection, path: str, filter: Any = None) -> list[dict[s
         ANY_ORDER if filter is None else filter,
         limit=SAMPLE_MAX if filter is None else 1,
         fields=[path.partition(".")[0]],
-        consistency="local" if collection.level else None,  # it must not need a quorum
+        consistency="local" if collection._level else None,  # it must not need a quorum
         timeout=SAMPLE_TIMEOUT,
     )
     return [each.to_dict() for each in found]

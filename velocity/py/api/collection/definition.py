@@ -38,13 +38,13 @@ class CollectionDefinition(QueryExecutor):
 
     @property
     @abstractmethod
-    def level(self) -> int:
+    def _level(self) -> int:
         """The consistency level as a number: 0 local, 1 eventual, 2 quorum, 3 strong."""
 
     @property
     def consistency(self) -> Consistency:
         """The consistency level of all writes, and of reads that do not specify a weaker one."""
-        return Consistency._of_level(self.level)
+        return Consistency._of_level(self._level)
 
     @property
     def native_types(self) -> bool:
@@ -187,7 +187,7 @@ class CollectionDefinition(QueryExecutor):
                 f"consistency must be one of {choices(Consistency)}, got {consistency!r:.80}",
                 suggestions=similar(consistency, (level.value for level in Consistency)),
             ) from None
-        if requested._level == self.level or (requested._level < self.level and not write):
+        if requested._level == self._level or (requested._level < self._level and not write):
             return
         kind, weaker = ("write to", "") if write else ("read from", " or weaker")
         raise ConsistencyError(

@@ -180,11 +180,6 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         return self._name
 
     @property
-    def level(self) -> int:
-        """The consistency level as a number. See `Collection.level`."""
-        return self.untyped.level
-
-    @property
     def consistency(self) -> Consistency:
         """The collection's consistency level. See `Collection.consistency`."""
         return self.untyped.consistency

@@ -63,7 +63,7 @@ def _definition(collection: CollectionBase) -> dict[str, Any]:
     schema = stored_schema(read_metadata(collection))
     indexes = sorted(stored_indexes(collection), key=lambda index: index.name)
     return {
-        "collection": [collection.name, collection._number, collection.level],
+        "collection": [collection.name, collection._number, collection._level],
         "schema": None if schema is None else schema.to_dict(),
         "indexes": [list(index) for index in indexes],
     }

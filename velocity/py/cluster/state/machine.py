@@ -223,7 +223,7 @@ class DocumentStateMachine:
         return {
             each.name: (each._number, engine.metadata(each))
             for each in found
-            if each is not None and each.level == level and each.name != EVENTUAL_META
+            if each is not None and each._level == level and each.name != EVENTUAL_META
         }
 
     def last_entry_for(self, document: Any, entries: Sequence[LogEntry]) -> tuple[int, int] | None:

@@ -149,7 +149,7 @@ def stage_discarded(db: VelocityDB, directory: str) -> None:
     """Build a replacement that has the position and the catalog of a replica, but no documents."""
     source, meta = engine_of(db), direct(db[REPLICA_META])
     handles = [direct(db[name]) for name in db.list_collections()]
-    declared = [(_id_of(each), each.name, each.level, source.metadata(each)) for each in handles]
+    declared = [(_id_of(each), each.name, each._level, source.metadata(each)) for each in handles]
     kept = [*meta.get_many([APPLIED, MEMBERS, NUMBERING]), *meta.scan(prefix=RESERVATIONS)]
     with closing(_create_staged(directory)) as engine, fixed_time(1):
         copy = create_collections(engine, declared, keep_numbers=True)[meta._number]

@@ -100,10 +100,10 @@ class EffectsBackend(RpcBackend):
         """Return the handle of a collection, which may be newer than this node's replica."""
         node = self.proposer.node
         try:
-            level = node.replica.reading(lambda db: handle_of(db, name, number).level)
+            level = node.replica.reading(lambda db: handle_of(db, name, number)._level)
         except NotFoundError:
             node.read_barrier(self.proposer.timeout)
-            level = node.replica.reading(lambda db: handle_of(db, name, number).level)
+            level = node.replica.reading(lambda db: handle_of(db, name, number)._level)
         return EffectsCollection(self, name, number, level, is_native_number(number))
 
     def _begin_attempt(self) -> None:

@@ -35,7 +35,7 @@ def contents_of(replica: Replica) -> Contents:
         collection = replica.db[name]
         schema = collection.schema
         indexes = sorted((it.name, it.fields, it.unique, it.where) for it in collection.indexes)
-        definition = collection._number, collection.level, schema and schema.to_dict(), indexes
+        definition = collection._number, collection._level, schema and schema.to_dict(), indexes
         contents.items[name] = repr(definition)
         with fixed_time(1):  # before every expiry
             contents.items.update((f"{name}/{it.id}", _describe(it)) for it in collection.scan())

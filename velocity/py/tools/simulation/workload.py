@@ -18,6 +18,7 @@ EXEMPT = {
     "scan_page": "a step of scan",
     "backfill": "a step of fill_defaults",
     "first_match": "a step of a typed claim",
+    "level": "a step of consistency",
     "open_cursor": "a step of cursor",
     "read_cursor": "a step of cursor",
     "snapshot": "reads the replica between two entries, and adds none",
@@ -45,7 +46,7 @@ OF_A_NODE = (
 )  # fmt: skip
 _WITHOUT_ARGUMENTS = (
     *OF_A_NODE, "__iter__", "__len__", "capabilities", "change_count", "clear", "closed", "config",
-    "consistency", "indexes", "items", "keys", "level", "list_collections", "name", "popitem",
+    "consistency", "indexes", "items", "keys", "list_collections", "name", "popitem",
     "list_queues", "native_types", "schema", "shard", "values",
 )  # fmt: skip
 
