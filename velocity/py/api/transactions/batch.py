@@ -314,7 +314,7 @@ def _committed[T](
     run: Callable[[BatchTransaction], T],
 ) -> T:
     """Call `run` with new transactions until it has committed one. `items` name its collections."""
-    defers = not is_applying()  # nodes of earlier releases must get the same results
+    defers = not is_applying()  # every node must get the same results from an entry
     with _attempts(db, call, items) as attempts:
         while attempts.begin():
             transaction = BatchTransaction(db, defers)

@@ -1,6 +1,6 @@
 """Finds and seals the collections whose documents may violate their validator.
 
-Releases up to 0.3.0 change a validator without sealing documents, and any change can be
+Releases up to 0.3.0 changed a validator without sealing documents, and any change can be
 interrupted. In both cases, the entry's `sealed` is below the generation that it requires.
 """
 

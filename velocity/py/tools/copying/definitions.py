@@ -17,7 +17,7 @@ def definition_of_copy(source: Collection, options: Options) -> Definition:
 
 
 def redefine(target: Collection, desired: Definition) -> None:
-    """Change a collection's schema and indexes, and protect a queue's rules from older releases.
+    """Change a collection's schema and indexes, and mark a queue that has rules.
 
     Raises SchemaError or UniqueError if its documents violate them. In that case it is left
     without the obsolete ones, so that it accepts all documents of the source.

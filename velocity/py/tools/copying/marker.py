@@ -2,7 +2,7 @@
 
 It has one document for each collection that a copy may overwrite, with the location of the source,
 a token of the run, and a `checkpoint`. That is valid only if `checkpoint_run` is the same token, so
-a run that was taken over cannot leave one. Release 0.2.0 writes neither field.
+a run that was taken over cannot leave one. Release 0.2.0 stored neither field.
 
 Its `horizon` is raised before each write, to at least the modification times of the documents. A
 later modification time in the target therefore reveals another writer, also after a crash.
