@@ -95,10 +95,11 @@ def test_no_other_call_is_accepted(call):
         parse(call)
 
 
-def test_a_member_is_sent_with_the_released_fields():
+def test_the_error_of_a_member_is_sent_as_trouble():
     sent = {"node_id": "n1", "address": "n1:7101", "state": "dead", "role": "voter", "metadata": {}}
     member = velocity.Member._from_wire(sent | {"trouble": "refused"})
-    assert member.error == "refused" and member._to_wire() == sent | {"trouble": "refused"}
+    assert member.error == "refused"
+    assert member._to_wire() == sent | {"trouble": "refused", "protocol": None}
 
 
 def with_another_field(record):
