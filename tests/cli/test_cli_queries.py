@@ -131,13 +131,7 @@ def test_control_characters_are_escaped(capsys):
     assert width_of("東e\u0301x") == 4
 
 
-@pytest.fixture(params=["rich", "plain"])
-def renderer(request, monkeypatch):
-    if request.param == "plain":
-        monkeypatch.setitem(sys.modules, "rich.console", None)
-
-
-def test_a_table_in_an_encoding_without_line_characters(renderer, monkeypatch):
+def test_a_table_in_an_encoding_without_line_characters(monkeypatch):
     monkeypatch.setenv("COLUMNS", "12")
     monkeypatch.setattr(sys, "stdout", out := io.TextIOWrapper(io.BytesIO(), "ascii"))
     print_rows([{"n": "x" * 30}], leading=[{"id": "a"}])
@@ -145,7 +139,7 @@ def test_a_table_in_an_encoding_without_line_characters(renderer, monkeypatch):
     assert out.read().split() == ["_id", "n", "---", "-------", "a", "xxxxxx~"]
 
 
-def test_cells_are_readable_and_aligned(renderer, capsys, monkeypatch):
+def test_cells_are_readable_and_aligned(capsys, monkeypatch):
     monkeypatch.setenv("COLUMNS", "100")
     time = datetime(2024, 2, 29, 12, tzinfo=UTC)
     rows = [{"id": "[b]x[/b] :cat:", "n": 2**62, "at": time}, {"id": "東京", "n": 5, "at": [time]}]
@@ -172,12 +166,12 @@ def test_colour_on_a_terminal_never_comes_from_a_document(data):
 def test_output_to_a_pipe_does_not_import_the_extra(data):
     program = (
         "import sys; from velocity.py.tools.cli import main; main(['find', 'users']);"
-        "sys.exit(bool({'json5', 'prompt_toolkit', 'rich', 'shtab'} & sys.modules.keys()))"
+        "sys.exit(bool({'json5', 'prompt_toolkit', 'shtab'} & sys.modules.keys()))"
     )
     subprocess.run([sys.executable, "-c", program], check=True, timeout=DEADLINE)
 
 
-def test_tables_are_never_wider_than_the_terminal(renderer, capsys, monkeypatch):
+def test_tables_are_never_wider_than_the_terminal(capsys, monkeypatch):
     rows = [["a" * 50, "東" * 50, "c"], ["", "b", "x" * 500]]
     for columns in range(8, 140):
         monkeypatch.setenv("COLUMNS", str(columns))

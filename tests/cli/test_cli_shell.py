@@ -6,7 +6,6 @@ import signal
 import subprocess
 import sys
 from functools import partial
-from importlib.util import find_spec
 
 import pytest
 from hypothesis import given, settings
@@ -26,7 +25,7 @@ from velocity.py.tools.formats.errors import InputError
 PROMPT = "velocity>"
 TIMING = r"\([\d.]+ (µs|ms|s|min \d+ s)\)"
 WITHOUT_EXTRA = (
-    "import sys; sys.modules.update(json5=None, prompt_toolkit=None, rich=None);"
+    "import sys; sys.modules.update(json5=None, prompt_toolkit=None);"
     "from velocity.py.tools.cli import main; sys.exit(main())"
 )
 
@@ -209,28 +208,23 @@ def test_the_prompt(data, tmp_path):
     assert newest == [pasted, "count users {'home.city': \n'Oslo',}"]
 
 
-def test_the_prompt_without_the_extra(data):
-    with dialogue([sys.executable, "-c", WITHOUT_EXTRA, "shell", data]) as shell:
-        assert "velocitydb[cli]" in shell.until(PROMPT)
-        shell.type('find users {"n":\r1} --fields n\r')
-        assert "\n_id  n\n───  ─\na b  1\n" in shell.until(TIMING)
-        shell.type("find users {n: 1}\r")
-        shell.until("Relaxed JSON requires json5")
-        shell.type("exit\r")
+def test_only_the_shell_requires_the_extra(data):
+    command = [sys.executable, "-c", WITHOUT_EXTRA]
+    with dialogue([*command, "shell", data]) as shell:
+        shell.until(r"velocitydb\[cli\]")
         assert shell.process.wait(DEADLINE) == 2
+    with dialogue([*command, "find", "-d", data, "users", "--fields", "n"]) as find:
+        find.until("a b  1")
+        assert find.process.wait(DEADLINE) == 0
 
 
-def test_completion_and_history_without_the_extra(data):
-    if find_spec("readline") is None:
-        pytest.skip("this Python has no readline")
-    HistoryFile().store_string("collections")
-    with dialogue([sys.executable, "-c", WITHOUT_EXTRA, "shell", data]) as shell:
+def test_the_prompt_stays_on_the_terminal_when_the_output_is_redirected(data, tmp_path):
+    command = [sys.executable, "-m", "velocity", "shell", data]
+    with dialogue(["sh", "-c", 'exec "$@" > "$0"', tmp_path / "out", *command]) as shell:
         shell.until(PROMPT)
-        shell.type("\x10\r")  # Ctrl-P, the previous command
-        shell.until(PROMPT)
-        shell.type('coun\tuse\t{"n": 1,\r"home.\t"Oslo"}\r')
+        shell.type("count users\r")
+        shell.until(TIMING)
         shell.until(PROMPT)
         shell.type("exit\r")
         assert shell.process.wait(DEADLINE) == 0
-    completed = 'count users {"n": 1,\n"home.city": "Oslo"}'
-    assert HistoryFile().load_history_strings() == ["exit", completed, "collections", "collections"]
+    assert (tmp_path / "out").read_text().splitlines()[1:] == ["1"]

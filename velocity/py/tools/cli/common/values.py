@@ -12,11 +12,16 @@ from typing import Any
 
 from velocity.py.tools.cli.common.console import print_notice
 from velocity.py.tools.cli.common.literals import with_floats
-from velocity.py.tools.cli.common.table import NUMBER, Cell, on_terminal, print_table, rich_console
+from velocity.py.tools.cli.common.table import NUMBER, Cell, on_terminal, print_table, styled
 from velocity.py.tools.formats.json_arguments import ALL_WRAPPERS, document_wrappers, query_wrappers
 from velocity.py.tools.formats.json_text import Wrappers, dump_json, from_plain
 
 _NOT_ASCII = re.compile(r"[^\0-~]")
+_STRING = r'"(?:[^"\\]|\\.)*+"'
+_TOKEN = re.compile(  # of JSON. Each group has the name of its style
+    rf"(?P<blue>{_STRING}(?=:))|(?P<green>{_STRING})|(?P<magenta>true|false|null)"
+    r"|(?P<cyan>-?\d[-+.\deE]*)"
+)
 Row = Mapping[str, Any]
 
 
@@ -43,11 +48,8 @@ def print_json(value: Any, indent: int | None = None, native_types: bool = False
         text = _NOT_ASCII.sub(
             lambda c: c[0] if c[0].isprintable() else json.dumps(c[0])[1:-1], text
         )
-        if indent and (console := rich_console()):
-            from rich.highlighter import JSONHighlighter
-
-            console.print(JSONHighlighter()(text), soft_wrap=True)
-            return
+        if indent:
+            text = _TOKEN.sub(lambda token: styled(token[0], str(token.lastgroup)), text)
     sys.stdout.write(f"{text}\n")  # in one call, so that Ctrl-C cannot leave half a line
 
 

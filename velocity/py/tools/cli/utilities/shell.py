@@ -17,7 +17,6 @@ from velocity.py.tools.cli.common.database import open_database
 from velocity.py.tools.cli.common.groups import command_list
 from velocity.py.tools.cli.common.numbers import human_duration
 from velocity.py.tools.cli.common.options import add_command, add_database, add_place
-from velocity.py.tools.cli.common.table import on_terminal
 from velocity.py.tools.cli.utilities.shell_words import split, statements
 from velocity.py.tools.console import redaction
 from velocity.py.tools.formats.errors import InputError
@@ -41,13 +40,16 @@ def add_commands(commands: Any, program: Parser, main: Main) -> None:
         "start an interactive prompt",
         ["shell -d shop", "shell --connect 127.0.0.1:7001"],
         "At the prompt, omit 'velocity' and the database options. JSON needs no quotes, and may "
-        "span lines. The extra 'cli' adds multi-line editing, color and relaxed JSON.",
+        "span lines. Requires the cli extra.",
     )
     add_database(parser)
     add_place(parser)
 
 
 def run_shell(options: argparse.Namespace, program: Parser, main: Main) -> int:
+    for package in ("json5", "prompt_toolkit"):
+        if find_spec(package) is None:
+            raise InputError(missing_extra("the shell", package, "cli"))
     database = _database_arguments(options)
     with open_database(options, read_only=True) as db:
         count = counted(len(db.list_collections()), "collections")
@@ -92,17 +94,11 @@ def _prompted(options: argparse.Namespace, program: Parser) -> Iterator[str]:
 
 def _editor(options: argparse.Namespace, program: Parser) -> Callable[[], str]:
     from velocity.py.tools.cli.utilities.shell_completion import Completions
-    from velocity.py.tools.cli.utilities.shell_readline import ReadlineEditor
+    from velocity.py.tools.cli.utilities.shell_prompt import line_editor
 
     database = partial(open_database, options, read_only=True)
     completions = Completions(_available(program), ["help", *EXIT_COMMANDS], database)
-    if on_terminal():
-        if find_spec("prompt_toolkit"):
-            from velocity.py.tools.cli.utilities.shell_prompt import line_editor
-
-            return line_editor(PROMPT, CONTINUATION, completions)
-        print_notice(missing_extra("Syntax highlighting", "prompt_toolkit", "cli"))
-    return ReadlineEditor(PROMPT, CONTINUATION, completions).read
+    return line_editor(PROMPT, CONTINUATION, completions)
 
 
 def _available(program: Parser) -> dict[str, Parser]:

@@ -5,16 +5,19 @@ import re
 from collections.abc import Iterable
 from pathlib import Path
 
+from prompt_toolkit.history import History
+
 from velocity.py.tools.cli.common.console import print_notice
 from velocity.py.tools.console.redaction import has_secret
 
 HISTORY_MAX = 1000  # commands
 
 
-class HistoryFile:
+class HistoryFile(History):
     """Only its owner can read it, and it omits commands that contain a password."""
 
     def __init__(self) -> None:
+        super().__init__()
         state = os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state")
         self._path = Path(state, "velocity", "history")
         self._has_failed = False

@@ -8,9 +8,9 @@ from prompt_toolkit.completion import CompleteEvent, Completer, Completion
 from prompt_toolkit.document import Document
 from prompt_toolkit.filters import is_searching
 from prompt_toolkit.formatted_text import StyleAndTextTuples
-from prompt_toolkit.history import History
 from prompt_toolkit.key_binding import KeyBindings, KeyPressEvent
 from prompt_toolkit.lexers import Lexer
+from prompt_toolkit.output import create_output
 
 from velocity.py.tools.cli.utilities.shell_completion import Completions
 from velocity.py.tools.cli.utilities.shell_history import HistoryFile
@@ -34,12 +34,13 @@ def line_editor(prompt: str, continuation: str, completions: Completions) -> Cal
         [("bold", prompt)],
         multiline=True,
         prompt_continuation=continuation,
-        history=_History(),
+        history=HistoryFile(),
         completer=_Completer(completions),
         complete_while_typing=False,
         lexer=_Lexer(),
         key_bindings=keys,
         enable_suspend=True,
+        output=create_output(always_prefer_tty=True),  # standard output may be redirected
     )
     return session.prompt
 
@@ -68,12 +69,6 @@ def _tab(event: KeyPressEvent) -> None:
             buffer.apply_completion(found[0])
         elif found:
             buffer.start_completion(insert_common_part=True)
-
-
-class _History(HistoryFile, History):
-    def __init__(self) -> None:
-        HistoryFile.__init__(self)
-        History.__init__(self)
 
 
 class _Completer(Completer):

@@ -5,7 +5,6 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
-from velocity.py.runtime.extras import missing_extra
 from velocity.py.tools.cli.common.literals import FloatLiteral
 from velocity.py.tools.formats.errors import InputError
 from velocity.py.tools.formats.json_text import DECODER
@@ -86,19 +85,16 @@ def _strict(text: str) -> str:
     try:
         try:
             DECODER.decode(text)
-        except ValueError as error:
-            return _from_json5(text, error)
+        except ValueError:
+            return _from_json5(text)
     except RecursionError:
         raise InputError("invalid JSON: nested too deeply") from None
     return text
 
 
-def _from_json5(text: str, strict_error: ValueError) -> str:
-    try:
-        import json5
-    except ImportError:
-        advice = missing_extra("Relaxed JSON", "json5", "cli")
-        raise InputError(f"invalid JSON: {strict_error}. {advice}") from None
+def _from_json5(text: str) -> str:
+    import json5  # of an extra, which the other commands do not require
+
     try:
         unique_fields: Any = DECODER.object_pairs_hook
         parsed = json5.loads(text, object_pairs_hook=unique_fields, parse_float=FloatLiteral)
