@@ -312,13 +312,17 @@ def test_missing_collection_exits_with_1(command, filled):
     )
 
 
-def test_put_reads_windows_encodings_from_stdin(run, monkeypatch, tmp_path):
-    for encoding in ("utf-8-sig", "utf-16"):
+def test_put_reads_utf8_from_stdin(run, monkeypatch, tmp_path):
+    def put(encoding):
         (tmp_path / "in").write_bytes('{"name": "Åse"}\r\n'.encode(encoding))
-        with (tmp_path / "in").open(encoding="utf-8") as file:
+        with (tmp_path / "in").open() as file:
             monkeypatch.setattr(sys, "stdin", file)
-            assert run("put", "users", encoding, "-")[0] == 0
-        assert json.loads(run("get", "users", encoding)[1]) == {"name": "Åse"}
+            return run("put", "users", "a", "-")
+
+    assert put("utf-8-sig")[0] == 0
+    assert json.loads(run("get", "users", "a")[1]) == {"name": "Åse"}
+    code, _, err = put("utf-16")
+    assert code == 2 and "must be UTF-8" in err
 
 
 @pytest.mark.parametrize("command", ["bench", "demo"])

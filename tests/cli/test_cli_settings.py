@@ -143,10 +143,16 @@ def test_node_flags_override_the_cluster_table_key_by_key():
     )
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-def test_a_config_file_with_a_byte_order_mark(encoding):
-    Path("f.toml").write_text('data_dir = "dätä"\r\n', encoding)
+def test_a_config_file_with_a_byte_order_mark():
+    Path("f.toml").write_text('data_dir = "dätä"\r\n', "utf-8-sig")
     assert velocity.Config.from_file("f.toml").data_dir == "dätä"
+
+
+@pytest.mark.parametrize(("encoding", "line"), [("utf-16", 1), ("windows-1252", 2)])
+def test_a_config_file_must_be_utf8(encoding, line):
+    Path("f.toml").write_text('# Settings\ndata_dir = "dätä"\n', encoding)
+    with pytest.raises(ConfigError, match=f"^f.toml: line {line} is not UTF-8"):
+        velocity.Config.from_file("f.toml")
 
 
 def test_an_error_names_the_file_only_if_the_setting_is_from_it():

@@ -1,7 +1,6 @@
 """import: JSON as other programs write it, reporting of skipped data, and resuming."""
 
 import gzip
-import io
 import json
 import os
 import subprocess
@@ -18,7 +17,6 @@ from support.waiting import DEADLINE
 from velocity.py.tools.cli import main
 from velocity.py.tools.formats import json_values
 from velocity.py.tools.formats.notes import Notes
-from velocity.py.tools.formats.streams import Text
 
 ROOT = Path(velocity.__file__).parents[1]
 
@@ -216,7 +214,7 @@ SAVED = {
     f"{encoding} {end!r}": lambda encoding=encoding, end=end: end.join(
         json.dumps(d, ensure_ascii=False) for d in [*DOCUMENTS]
     ).encode(encoding)
-    for encoding in ("utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32")
+    for encoding in ("utf-8", "utf-8-sig")
     for end in ("\n", "\r\n", "\r", "\n\n")
 }
 
@@ -224,6 +222,15 @@ SAVED = {
 @pytest.mark.parametrize("name", SAVED)
 def test_json_layouts_and_encodings(name, load, stored):
     assert load(SAVED[name](), "-c", "c", "--id-field", "id") == (0, "2 documents imported\n", "")
+    assert list(stored("c").values()) == DOCUMENTS
+
+
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "utf-16-be", "utf-32"])
+def test_wide_encodings_require_the_option(encoding, load, stored):
+    data = json.dumps(DOCUMENTS).encode(encoding)
+    code, _, err = load(data, "-c", "c", "--id-field", "id")
+    assert code == 2 and "line 1: " in err and "--encoding utf-16" in err
+    assert load(data, "-c", "c", "--id-field", "id", "--encoding", encoding)[0] == 0
     assert list(stored("c").values()) == DOCUMENTS
 
 
@@ -274,13 +281,9 @@ values = st.recursive(
 @pytest.mark.slow
 @given(st.lists(st.dictionaries(st.text(), values)), st.sampled_from([None, 1]), st.integers(1, 40))
 def test_parsing_is_independent_of_chunk_boundaries(documents, indent, chunk):
-    class Slow(io.BytesIO):
-        def read1(self, size=-1):
-            return super().read1(chunk)
-
     lines = "\n".join(json.dumps(document, indent=indent) for document in documents)
     for text in (lines, json.dumps(documents, indent=indent)):
-        file = Text(Slow(text.encode()), text.encode()[:4])
+        file = (text[at : at + chunk] for at in range(0, len(text), chunk))
         assert [value for _, value in json_values.values(file, None, Notes([]))] == documents
 
 

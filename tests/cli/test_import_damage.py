@@ -10,6 +10,7 @@ import random
 import sqlite3
 import sys
 import zipfile
+from compression import zstd
 from contextlib import ExitStack, closing
 
 import pytest
@@ -25,7 +26,6 @@ bson = pytest.importorskip("bson")
 msgpack = pytest.importorskip("msgpack")
 openpyxl = pytest.importorskip("openpyxl")
 pa = pytest.importorskip("pyarrow")
-zstd = pytest.importorskip("compression.zstd" if sys.version_info >= (3, 14) else "zstandard")
 
 DOCUMENTS = [{"id": n, "name": f"name {n}"} for n in range(6)]
 COMPRESS = {

@@ -8,7 +8,7 @@ import json
 import lzma
 import re
 import sqlite3
-import sys
+from compression import zstd
 from contextlib import closing
 from decimal import Decimal
 from uuid import UUID
@@ -23,11 +23,10 @@ openpyxl = pytest.importorskip("openpyxl")
 pa = pytest.importorskip("pyarrow")
 feather = pytest.importorskip("pyarrow.feather")
 parquet = pytest.importorskip("pyarrow.parquet")
-zstd = pytest.importorskip("compression.zstd" if sys.version_info >= (3, 14) else "zstandard")
 UTC = dt.UTC
 # test_import_guesses.py and test_import_plan.py test these notes.
 DIALECT = (
-    "the delimiter is|the encoding is|spaces after|is read as a number with|dates are converted"
+    "the delimiter is|spaces after|is read as a number with|dates are converted"
     "|loses its trailing|cells are all empty|are stored as strings|the stored documents have"
 )
 
@@ -72,7 +71,7 @@ DOCUMENTS = [
 SAVED = {
     "as it is": CLEAN.encode(),
     "byte-order mark": CLEAN.encode("utf-8-sig"),
-    "UTF-16": CLEAN.replace(",", "\t").encode("utf-16"),
+    "tabs": CLEAN.replace(",", "\t").encode(),
     "semicolons": CLEAN.replace(",", ";").encode(),
     "for Excel": b"sep=;\r\n" + CLEAN.replace(",", ";").replace("\n", "\r\n").encode(),
     "bars": CLEAN.replace(",", "|").encode(),
@@ -123,6 +122,21 @@ def test_non_utf8_file_requires_the_encoding_option(load, rows):
         and "--encoding windows-1252" in err
     )
     assert rows(CLEAN.encode("windows-1252"), "--encoding", "windows-1252") == DOCUMENTS
+
+
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "utf-16-be"])
+def test_utf16_file_requires_the_encoding_option(encoding, load, rows):
+    code, _, err = load(CLEAN.replace("Å", "A").encode(encoding), "--auto-id")
+    assert code == 2 and "line 1: " in err and "--encoding utf-16" in err
+    assert rows(CLEAN.encode(encoding), "--encoding", encoding) == DOCUMENTS
+
+
+@pytest.mark.parametrize("end", ["\n", "\r\n", "\r"])
+@pytest.mark.parametrize(("encoding", "invalid"), [("utf-8", b"\xe5"), ("utf-16", b"1")])
+def test_an_encoding_error_names_its_line_in_a_long_file(encoding, invalid, end, load):
+    data = (f"id,name{end}" + f"1,Åse{end}" * 40_000).encode(encoding) + invalid
+    code, _, err = load(data, "--auto-id", "--no-guess", "--encoding", encoding)
+    assert code == 2 and f"line 40002: the file is not valid {encoding.upper()}" in err
 
 
 CELLS = {
@@ -469,7 +483,7 @@ def test_compressed_sqlite_file(tmp_path, rows):
     assert rows(gzip.compress((tmp_path / "app.db").read_bytes())) == [{"id": 1, "name": "Anna"}]
 
 
-NOT_TEXT = "the file is neither text nor a supported binary format"
+NOT_TEXT = "the file is neither UTF-8 text nor a supported binary format"
 UNSUPPORTED = {
     "a mongodump archive": b"\x6d\xe2\x99\x81\x63\0\0\0\x10" + bytes(50),
     "a web page": b"\n<!DOCTYPE html>\n<html><body>Sign in, please</body></html>\n",
@@ -494,7 +508,7 @@ def test_cell_may_contain_nul(rows, tmp_path):
 
 
 def test_nul_bytes_in_the_header_are_rejected(load):
-    assert "not a text file" in load(bytes(600), "--auto-id", name="data.csv")[2]
+    assert "neither UTF-8 text" in load(bytes(600), "--auto-id", name="data.csv")[2]
 
 
 @pytest.mark.slow
@@ -891,13 +905,12 @@ AROUND = {  # extra rows around a table, and the note that import prints
         PEOPLE.replace("\n", "\n,,(years),\n", 1),
         f"line 2: skipped a row of units ('(years)'). {KEEP}",
     ),
-    "a code fence": (f"```csv\n{PEOPLE}```\n", ""),
     "spaces, a quote": (PEOPLE.replace(",", ", ").replace(" Ann Lee", '"Ann Lee"'), ""),
 }
 
 
 @pytest.mark.parametrize("what", AROUND)
-def test_totals_units_and_code_fences_are_skipped(what, rows):
+def test_totals_and_units_are_skipped(what, rows):
     text, message = AROUND[what]
     assert rows(text, message=message) == PEOPLE_STORED
 

@@ -185,7 +185,6 @@ def test_a_wide_row_is_not_the_header(load):
 REPORTED = {  # each file has the same two rows
     "a;b\n1;x\n2;y\n": "the delimiter is a semicolon",
     "a, b\n1, x\n2, y\n": "spaces after the delimiters are skipped",
-    "a,b\n1,x\n2,y\n".encode("utf-16"): "the encoding is UTF-16",
     "Stock\na,b\n1,x\n2,y\n": "skipped 1 row above the header ('Stock'): line 2 is used as the",
     "a,b\n1,x\n,\n2,y\n": "line 3: skipped a row whose cells are all empty. Use --no-guess",
     "# one, two, three\n# four\na,b\n1,x\n2,y\n": "skipped 2 rows above the header",

@@ -19,9 +19,8 @@ def read(request, tmp_path):
     return read
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be"])
-def test_byte_order_mark_and_space_are_not_part_of_the_token(read, encoding):
-    assert read("\ufeffs3cret \r\n\r\n".encode(encoding)) == "s3cret"
+def test_byte_order_mark_and_space_are_not_part_of_the_token(read):
+    assert read("\ufeffs3cret \r\n\r\n".encode()) == "s3cret"
 
 
 @pytest.mark.parametrize(
@@ -29,10 +28,11 @@ def test_byte_order_mark_and_space_are_not_part_of_the_token(read, encoding):
     [
         ("\ufeff\n".encode(), "is empty"),
         (b"# production\ns3cret\n", "one line"),
+        ("s3cret".encode("utf-16"), "UTF-8"),
         ("s3cret".encode("utf-16-le"), "UTF-8"),
         (b"s3cret" * 10_000, "at most"),
     ],
-    ids=["empty", "two lines", "no mark", "too long"],
+    ids=["empty", "two lines", "UTF-16", "no mark", "too long"],
 )
 def test_other_contents_are_rejected_without_being_shown(read, contents, message):
     with pytest.raises(InputError, match=message) as failed:

@@ -149,7 +149,7 @@ def test_pyarrow_changes_no_result(monkeypatch):
     arrow = pytest.importorskip("pyarrow.csv")
     monkeypatch.setattr(csv_arrow, "SIZE_MIN", 0)
     monkeypatch.setattr(tokenizer, "PIECE", 300)
-    monkeypatch.setattr(streams, "CHUNK", 100)
+    monkeypatch.setattr(streams, "TEXT_CHUNK", 100)
     calls, read_csv = [], arrow.read_csv
     monkeypatch.setattr(arrow, "read_csv", lambda *given: calls.append(1) or read_csv(*given))
     for seed in range(40):

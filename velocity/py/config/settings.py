@@ -168,21 +168,20 @@ def consistency_setting(name: str, value: object) -> Consistency:
 
 
 def read_settings(path: str) -> dict[str, Any]:
-    """Parse a TOML file without checking its settings. A byte order mark selects the encoding."""
-    if sys.version_info >= (3, 11):
-        import tomllib
-    else:
-        import tomli as tomllib
-    from velocity.py.runtime.text import decode_text
+    """Parse a TOML file without checking its settings."""
+    import tomllib
 
     checked = path_setting("path", path)
     try:
         with open(checked, "rb") as file:
-            return dict(tomllib.loads(decode_text(file.read())))
+            return tomllib.loads(file.read().decode("utf-8-sig"))
     except OSError as error:
         raise ConfigError(
             f"{path}: cannot read the configuration file: {error.strerror}"
         ) from error
+    except UnicodeDecodeError as error:
+        line = error.object.count(b"\n", 0, error.start) + 1
+        raise ConfigError(f"{path}: line {line} is not UTF-8. Save the file as UTF-8") from error
     except (ValueError, RecursionError) as error:
         raise ConfigError(f"{path}: invalid TOML: {error}") from error
 

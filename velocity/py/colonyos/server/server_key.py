@@ -14,7 +14,6 @@ from velocity._core.errors import ConfigError, DuplicateKeyError, NotFoundError
 from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.server.protocol.keys import id_of_key
 from velocity.py.runtime.files import sync_directory, sync_file
-from velocity.py.runtime.text import decode_text
 
 KEY_FILE = "colonyos-server.key"
 CANDIDATE_FILE = f"{KEY_FILE}.new"
@@ -50,7 +49,9 @@ def establish_server_id(
 def _own_id(key: Path, candidate: Path) -> str:
     if os.path.lexists(key):
         if (id := _id_in(key)) is None:
-            raise ConfigError(f"{key} must contain a private key of 64 hexadecimal digits")
+            raise ConfigError(
+                f"{key} must contain a private key of 64 hexadecimal ASCII digits"
+            )
         return id
     if (id := _id_in(candidate)) is None:
         candidate.unlink(missing_ok=True)  # a crash has left it incomplete
@@ -67,6 +68,6 @@ def _own_id(key: Path, candidate: Path) -> str:
 def _id_in(path: Path) -> str | None:
     """Return the id of the key in a file, or None if the file is absent or has no valid key."""
     with suppress(FileNotFoundError, ValueError):
-        if re.fullmatch(r"[0-9a-fA-F]{64}", text := decode_text(path.read_bytes()).strip()):
+        if re.fullmatch(r"[0-9a-fA-F]{64}", text := path.read_text("utf-8-sig").strip()):
             return id_of_key(bytes.fromhex(text))
     return None

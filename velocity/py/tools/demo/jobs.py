@@ -1,14 +1,13 @@
 """Jobs for the demo: synthetic, or from a trace in the Standard Workload Format 2.2."""
 
-import gzip
-import io
 import random
-import zlib
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from velocity.py.tools.formats.compressions import decompressed
+from velocity.py.tools.formats.errors import CorruptInputError
+
 SEED = 20_051_120
-GZIP_MAGIC = b"\x1f\x8b"
 QUEUES = ("short", "long", "gpu", "night")
 
 # The zero-based trace columns that become fields. A value of -1 means unknown.
@@ -48,14 +47,14 @@ def synthetic_jobs(count: int) -> Iterator[Body]:
 
 
 def trace_jobs(path: str, report: Callable[[str], None]) -> Iterator[Body]:
-    """Read the jobs of a trace, plain or gzipped. Invalid lines are passed to `report`.
+    """Read the jobs of a trace, which may be compressed. Invalid lines are passed to `report`.
 
     Raises TraceError if the file cannot be read.
     """
     seen: set[int] = set()
     try:
-        with _open(path) as file:
-            for line_number, line in enumerate(file, 1):
+        with open(path, "rb") as file:
+            for line_number, line in enumerate(decompressed(file, path), 1):
                 if not line.strip() or line.startswith(b";"):
                     continue
                 try:
@@ -67,14 +66,8 @@ def trace_jobs(path: str, report: Callable[[str], None]) -> Iterator[Body]:
                     continue
                 seen.add(fields["number"])
                 yield fields
-    except (OSError, EOFError, zlib.error) as error:
+    except (OSError, CorruptInputError) as error:
         raise TraceError(f"{path}: {getattr(error, 'strerror', None) or error}") from None
-
-
-def _open(path: str) -> io.BufferedIOBase:
-    with open(path, "rb") as file:
-        compressed = file.read(len(GZIP_MAGIC)) == GZIP_MAGIC
-    return gzip.open(path) if compressed else open(path, "rb")
 
 
 def _parse(line: bytes) -> Body:

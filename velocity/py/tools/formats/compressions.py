@@ -4,13 +4,12 @@ import bz2
 import gzip
 import io
 import lzma
-import sys
 import zlib
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import IO, Any
 
-from velocity.py.tools.formats.errors import CorruptInputError, library
+from velocity.py.tools.formats.errors import CorruptInputError
 from velocity.py.tools.formats.streams import (
     CHUNK,
     START,
@@ -32,7 +31,6 @@ ENDINGS = tuple(_MAGIC)
 EXPANSION_FREE = 1 << 28
 EXPANSION_MAX = 500
 
-_ZSTD_STEP = 1 << 10  # bytes of input, which expand to at most 32 MiB
 _TRUNCATED = "it ends before the end-of-stream marker"
 
 
@@ -99,12 +97,9 @@ def _codec(ending: str) -> tuple[Callable[[], Any], type[Exception]]:
         return bz2.BZ2Decompressor, OSError
     if ending == "xz":
         return lambda: lzma.LZMADecompressor(lzma.FORMAT_XZ), lzma.LZMAError
-    if sys.version_info >= (3, 14):
-        from compression import zstd
+    from compression import zstd
 
-        return zstd.ZstdDecompressor, zstd.ZstdError
-    context = _zstandard().ZstdDecompressor()
-    return lambda: _ZstdFrame(context.decompressobj()), _zstandard().ZstdError
+    return zstd.ZstdDecompressor, zstd.ZstdError
 
 
 def _streams(
@@ -112,8 +107,7 @@ def _streams(
 ) -> Iterator[bytes]:
     """Decompress concatenated streams. Only zero padding may come between and after them.
 
-    The libraries' file objects are not strict enough: those of bz2 and lzma treat a corrupt later
-    stream as the end of the file, and that of zstandard does so with a truncated frame.
+    BZ2File and LZMAFile would lose data: they treat a corrupt later stream as the end of the file.
     """
     data = b""
     while data or (data := file.read1(CHUNK)):
@@ -129,30 +123,6 @@ def _streams(
                 raise _corrupt(error) from None
             yield content
         data = stream.unused_data
-
-
-class _ZstdFrame:
-    """Gives a decompressor of the zstandard package the interface of those in the standard library.
-    It has no output limit, so its input is limited instead."""
-
-    def __init__(self, frame: Any) -> None:
-        self._frame = frame
-        self._input = bytearray()
-        self.eof, self.needs_input, self.unused_data = False, True, b""
-
-    def decompress(self, data: bytes, max_length: int) -> bytes:
-        self._input += data
-        content: bytes = self._frame.decompress(self._input[:_ZSTD_STEP])
-        del self._input[:_ZSTD_STEP]
-        self.eof, self.needs_input = self._frame.eof, not self._input
-        if self.eof:
-            self.unused_data = self._frame.unused_data + self._input
-        return content
-
-
-def _zstandard() -> Any:
-    """Import the zstandard package, which is needed before Python 3.14."""
-    return library("zstandard", "zstd compression")
 
 
 @contextmanager
@@ -173,11 +143,9 @@ def _compressor(file: IO[bytes], ending: str) -> Any:
         return bz2.BZ2File(file, "wb")
     if ending == "xz":
         return lzma.LZMAFile(file, "wb")
-    if sys.version_info >= (3, 14):
-        from compression import zstd
+    from compression import zstd
 
-        return zstd.ZstdFile(file, "wb", options={zstd.CompressionParameter.checksum_flag: 1})
-    return _zstandard().ZstdCompressor(write_checksum=True).stream_writer(file, closefd=False)
+    return zstd.ZstdFile(file, "wb", options={zstd.CompressionParameter.checksum_flag: 1})
 
 
 class _Stream(io.RawIOBase):

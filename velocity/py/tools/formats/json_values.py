@@ -15,7 +15,6 @@ from velocity.py.tools.formats.json_text import is_out_of_float_range
 from velocity.py.tools.formats.limits import table_advice, too_deep
 from velocity.py.tools.formats.notes import Notes
 from velocity.py.tools.formats.stored_size import LARGE, JsonSize
-from velocity.py.tools.formats.streams import Text
 
 VALUE_MAX = 1 << 27  # characters per value: enough for a 16 MiB document in any notation
 
@@ -27,27 +26,22 @@ _NUMBER_END = re.compile(r"[-+.eE\d]*\Z")
 
 
 def values(
-    text: Text, table: str | None, notes: Notes, needs_text: NeedsText | None = None
+    text: Iterator[str], table: str | None, notes: Notes, needs_text: NeedsText | None = None
 ) -> Iterator[tuple[int, Any]]:
     """Yield each value, or each item of its list `table`, with its line number."""
     return _Json(text, table, notes, needs_text).values()
-
-
-def decoded(data: bytes, otherwise: str) -> str:
-    """Decode text from a pipe as UTF-16 or UTF-32 if detected, else in the encoding `otherwise`."""
-    encoding = json.detect_encoding(data)
-    return data.decode(otherwise if encoding == "utf-8" else encoding)
 
 
 class _Json:
     """Reads a file through a sliding window that grows to hold one value."""
 
     def __init__(
-        self, text: Text, table: str | None, notes: Notes, needs_text: NeedsText | None
+        self, text: Iterator[str], table: str | None, notes: Notes, needs_text: NeedsText | None
     ) -> None:
         self._needs_text = needs_text
         self._rounded: list[str] = []  # the literals of the current value that a float rounds
         self._source = text
+        self._broken = ""  # the error that ended the text early
         self._table = table
         self._notes = notes
         self._decoder = json.JSONDecoder(
@@ -68,7 +62,7 @@ class _Json:
                         yield from self._documents()
                 return
             except InputError as error:
-                if array or self._source.broken:
+                if array or self._broken:
                     yield self._line, CorruptInputError(str(error))
                     return
                 yield self._line, error
@@ -80,8 +74,8 @@ class _Json:
                     "skipped",
                 )
             if not has_more:
-                if self._source.broken:
-                    yield self._line, CorruptInputError(self._source.broken)
+                if self._broken:
+                    yield self._line, CorruptInputError(self._broken)
                 return
 
     def _next_object(self) -> bool:
@@ -217,20 +211,28 @@ class _Json:
             if self._at < len(self._text):
                 return True
             if not self._fill():
-                if self._source.broken:
-                    raise InputError(self._source.broken)
+                if self._broken:
+                    raise InputError(self._broken)
                 return False
 
     def _move(self, at: int) -> None:
         self._line += self._text.count("\n", self._at, at)
         self._at = at
 
+    def _read(self) -> str | None:
+        """Return the next chunk, or None where the readable text ends."""
+        try:
+            return next(self._source, None)
+        except CorruptInputError as error:
+            self._broken = str(error)
+            return None
+
     def _fill(self) -> bool:
         """Double the window, so that a long value is parsed only a few times."""
         held = len(self._text) - self._at
         _check_length(held)
         parts, size = [self._text[self._at :]], 0
-        while size <= held and (piece := self._source.read()) is not None:
+        while size <= held and (piece := self._read()) is not None:
             parts.append(piece)
             size += len(piece)
         if size:
@@ -242,7 +244,7 @@ class _Json:
         parts, size = [self._text[self._at :]], JsonSize()
         held, has_ended = len(parts[0]), size.ends_in(parts[0][1:])
         try:
-            while not has_ended and (piece := self._source.read()) is not None:
+            while not has_ended and (piece := self._read()) is not None:
                 parts.append(piece)
                 held += len(piece)
                 _check_length(held)
@@ -252,8 +254,8 @@ class _Json:
 
     def _unreadable(self, why: str, at: int) -> InputError:
         """Return a syntax error that quotes the text at position `at`."""
-        if self._source.broken:
-            return InputError(self._source.broken)
+        if self._broken:
+            return InputError(self._broken)
         excerpt = self._text[at : at + 30].split("\n")[0]
         if not excerpt or why.startswith("Unterminated"):
             return InputError("invalid JSON: the document is incomplete")

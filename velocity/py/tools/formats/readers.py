@@ -1,7 +1,6 @@
 """Reads a file in any format, which is detected from its first bytes and its name."""
 
 import io
-import json
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack
 from itertools import islice
@@ -33,13 +32,12 @@ from velocity.py.tools.formats.options import ReadOptions, unused_options
 from velocity.py.tools.formats.spelling import option
 from velocity.py.tools.formats.streams import (
     START,
-    Text,
     buffered,
     chunks_of,
     is_text,
     seekable,
-    strip_code_fence,
     temporary_copy,
+    text_chunks,
 )
 
 FORMATS = ("json", "msgpack", "csv", "tsv", "xlsx", "parquet", "arrow", "bson", "sqlite", "yaml")
@@ -90,7 +88,6 @@ class _Input(NamedTuple):
 def read(file: io.BufferedReader, path: str, options: ReadOptions, opened: ExitStack) -> Source:
     """Read a file. `path` is its name, or "-" for standard input. `opened` closes temporaries."""
     content, path = _unpacked(file, path, options.member, opened)
-    content = strip_code_fence(content, content.peek(START)[:START])
     start = content.peek(START)[:START]
     _reject_unsupported(start, not options.format and not options.encoding)
     format = _chosen_format(start, path, options)
@@ -104,7 +101,7 @@ def read(file: io.BufferedReader, path: str, options: ReadOptions, opened: ExitS
     elif format == "msgpack":
         values = msgpack_values.values(content, options.table, notes)
     elif format == "yaml":
-        text = Text(content, start, options.encoding)
+        text = text_chunks(content, options.encoding)
         values = yaml_files.documents(text, options.table, notes, options.needs_text)
     elif format == "bson":
         values = bson_files.documents(content, notes)
@@ -131,7 +128,7 @@ def _delimited(given: _Input, format: str, options: ReadOptions, lines: list[str
 
 
 def _json_values(given: _Input, options: ReadOptions, notes: Notes) -> Iterator[tuple[int, Any]]:
-    text = Text(given.content, given.start, options.encoding)
+    text = text_chunks(given.content, options.encoding)
     values = json_values.values(text, options.table, notes, options.needs_text)
     is_identified = options.format or format_of(given.path) or _is_json(given.start)
     if not is_identified and is_text(given.start):
@@ -221,7 +218,7 @@ def _implies_table(start: bytes, options: ReadOptions) -> bool:
 
 def _chosen_format(start: bytes, path: str, options: ReadOptions) -> str:
     """Return the format that the options specify or imply, or else the detected one."""
-    format = options.format or _format(start, path)
+    format = options.format or _format(start, path, options.encoding)
     if format in _CONTAINERS and not start:
         raise InputError(f"the {format} file is empty")
     if format == "json" and not options.format and _implies_table(start, options):
@@ -229,7 +226,7 @@ def _chosen_format(start: bytes, path: str, options: ReadOptions) -> str:
     return format
 
 
-def _format(start: bytes, path: str) -> str:
+def _format(start: bytes, path: str, encoding: str | None) -> str:
     """Detect the format from the magic bytes, then from the extension, then from the content."""
     if format := _format_by_magic(start, path):
         return format
@@ -238,7 +235,7 @@ def _format(start: bytes, path: str) -> str:
         raise InputError(f"the {named} file is truncated: it has {counted(len(start), 'bytes')}")
     if named in _NAMED:
         return named
-    return _format_by_content(start, named)
+    return _format_by_content(start, named, encoding)
 
 
 def _format_by_magic(start: bytes, path: str) -> str | None:
@@ -254,7 +251,7 @@ def _format_by_magic(start: bytes, path: str) -> str | None:
     return None
 
 
-def _format_by_content(start: bytes, named: str | None) -> str:
+def _format_by_content(start: bytes, named: str | None, encoding: str | None) -> str:
     """Guess the format of a file without magic bytes. `named` is that of its extension."""
     if msgpack_values.is_msgpack(start) or (named == "msgpack" and start[:1] not in (b"{", b"[")):
         return "msgpack"
@@ -262,7 +259,7 @@ def _format_by_content(start: bytes, named: str | None) -> str:
         return "bson"
     if named == "json":
         return "json"
-    text = start.decode(json.detect_encoding(start), "replace")
+    text = start.decode(encoding or "utf-8", "replace")
     text = text.lstrip("\ufeff \t\r\n").replace("\r", "\n")
     if text.startswith("---") or text.startswith("- "):
         return "yaml"

@@ -3,7 +3,6 @@
 import math
 import os
 import sqlite3
-import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from datetime import date, datetime
@@ -61,8 +60,7 @@ def rows(path: str, table: str | None) -> Iterator[tuple[int, Any]]:
 def _rows(
     connection: sqlite3.Connection, size: int, table: str | None
 ) -> Iterator[tuple[int, Any]]:
-    if sys.version_info >= (3, 11):
-        connection.setlimit(sqlite3.SQLITE_LIMIT_LENGTH, ENCODED_MAX)
+    connection.setlimit(sqlite3.SQLITE_LIMIT_LENGTH, ENCODED_MAX)
     (page_size,) = connection.execute("PRAGMA page_size").fetchone()
     name = quoted(_table(connection, table))
     if size % page_size:  # SQLite would read the missing bytes as zeros

@@ -2,25 +2,28 @@
 
 import codecs
 import io
-import json
 import os
 import re
 import shutil
 import sys
 import tempfile
 from collections.abc import Iterator
-from contextlib import ExitStack, suppress
-from typing import IO, Any, TextIO
+from contextlib import ExitStack
+from typing import IO, Any, TextIO, cast
 
 from velocity.py.platform.temporary import temporary_directory
 from velocity.py.tools.formats.errors import CorruptInputError, InputError, PathError
 from velocity.py.tools.formats.spelling import option
 
 CHUNK = 1 << 16  # bytes read at a time
+TEXT_CHUNK = 1 << 14  # characters read at a time, for which a pipe waits
 # Bytes. Each flush releases the GIL too briefly for a waiting thread, and restarts its wait.
 WRITE_BUFFER = 1 << 20
 START = 4096  # bytes that identify a format
-CODE_FENCE_MAX = 1 << 26  # bytes of a file that begins with a code fence
+
+# Decodes invalid input to a lone surrogate, so that the text before it and its line are not lost.
+_MARK = "velocity.mark"
+codecs.register_error(_MARK, lambda error: ("\udc00", cast(UnicodeDecodeError, error).end))
 
 
 def is_text(start: bytes) -> bool:
@@ -67,25 +70,6 @@ class _Chunks(io.RawIOBase):
         return size
 
 
-def strip_code_fence(file: io.BufferedReader, start: bytes) -> io.BufferedReader:
-    """Remove a Markdown code fence around the content, as copied from a chat or a README.
-
-    Line numbers are preserved. `start` is the first bytes of the file.
-    """
-    if not start.lstrip(b"\xef\xbb\xbf\r\n ").startswith(b"```"):
-        return file
-    content = file.read(CODE_FENCE_MAX + 1)
-    if len(content) > CODE_FENCE_MAX:
-        raise InputError(
-            f"the file starts with a Markdown code fence and has more than {CODE_FENCE_MAX >> 20} "
-            "MiB. Remove the fence"
-        )
-    rest = content.partition(b"```")[2].partition(b"\n")[2]
-    inside, closing, _ = rest.rpartition(b"\n```")
-    lines = b"\n" * (content.count(b"\n") - rest.count(b"\n"))
-    return buffered(iter([lines + (inside if closing else rest)]))
-
-
 def seekable(file: io.BufferedReader, opened: ExitStack) -> io.BufferedReader:
     """Return the file if it is seekable, else a temporary copy, which `opened` closes."""
     if type(file) is io.BufferedReader and file.seekable() and type(file.raw) is io.FileIO:
@@ -101,69 +85,55 @@ def temporary_copy(file: IO[bytes], opened: ExitStack) -> io.BufferedReader:
     return opened.enter_context(open(copy.name, "rb"))
 
 
-class Text:
-    """Decodes a file in chunks, none of which ends between CR and LF."""
+def text_chunks(
+    file: io.BufferedReader, encoding: str | None, translate: bool = True
+) -> Iterator[str]:
+    """Yield the text of a file, without a byte order mark. The default encoding is UTF-8.
 
-    def __init__(
-        self,
-        file: io.BufferedReader,
-        start: bytes,
-        encoding: str | None = None,
-        translate: bool = True,
-    ) -> None:
-        """`start` is the first bytes of the file, from which the encoding is detected.
+    With `translate`, all line ends become a newline. Raises CorruptInputError after the text that
+    precedes a corrupt or undecodable part.
+    """
+    damage: CorruptInputError | None = None
 
-        With `translate`, all line ends become a newline.
-        """
-        self.broken = ""  # the error that ended the text early
-        self._file = file
-        self._more = True
-        self._has_explicit_encoding = encoding is not None
-        self._name = encoding or json.detect_encoding(start)
-        self._decoder = codecs.getincrementaldecoder(self._name)()
-        self._newlines = io.IncrementalNewlineDecoder(None, translate)
-        self._has_begun = False
-
-    def read(self) -> str | None:
-        """Return the next chunk, which may be empty, or None at the end."""
-        if not self._more:
-            return None
-        text = self._decoded()
-        if text and not self._has_begun:
-            text, self._has_begun = text.removeprefix("\ufeff"), True
-        return self._newlines.decode(text, final=not self._more)
-
-    def _decoded(self) -> str:
+    def readable() -> Iterator[bytes]:  # an error would discard what `text.read` has collected
+        nonlocal damage
         try:
-            data = self._file.read1(CHUNK)
+            yield from chunks_of(file)
         except CorruptInputError as error:
-            self._more, self.broken = False, str(error)
-            return ""
-        self._more = bool(data)
-        state = self._decoder.getstate()
-        try:
-            return self._decoder.decode(data, final=not data)
-        except UnicodeError as error:
-            self._more, self.broken = False, self._explanation(error)
-        self._decoder.setstate(state)
-        valid = []
-        with suppress(UnicodeError):
-            for at in range(len(data)):
-                valid.append(self._decoder.decode(data[at : at + 1]))
-        return "".join(valid)
+            damage = error
 
-    def _explanation(self, error: UnicodeError) -> str:
-        reason = str(error)
-        if isinstance(error, UnicodeDecodeError):
-            reason = f"{error.reason} 0x{error.object[error.start : error.start + 1].hex()}"
-            is_assumed = not self._has_explicit_encoding and error.encoding == "utf-8"
-            if is_assumed and b"\0" in error.object:
-                return "the file is neither text nor a supported binary format"
-        return (
-            f"the file is not valid {self._name.upper().removesuffix('-SIG')}: {reason}. Specify "
-            f"its encoding, such as {option('encoding', 'windows-1252')} for CSV from Excel in "
-            "Western Europe or the Americas"
+    text = io.TextIOWrapper(
+        buffered(readable()), encoding or "utf-8", _MARK, None if translate else ""
+    )
+    chunk = ""
+    try:
+        chunk = text.read(TEXT_CHUNK).removeprefix("\ufeff")
+        if not encoding and "\0" in chunk[:2]:
+            raise _undecodable(encoding, chunk)
+        while chunk:
+            if chunk.endswith("\r"):  # it may be half of a line end
+                chunk += text.readline(TEXT_CHUNK)
+            chunk.encode()  # finds the first mark
+            yield chunk
+            chunk = text.read(TEXT_CHUNK)
+    except UnicodeError as error:
+        if isinstance(error, UnicodeEncodeError):
+            yield chunk[: error.start]
+        raise damage or _undecodable(encoding, chunk) from None
+    if damage:
+        raise damage
+
+
+def _undecodable(encoding: str | None, chunk: str) -> CorruptInputError:
+    if not encoding and "\0" in chunk:
+        return CorruptInputError(
+            "the file is neither UTF-8 text nor a supported binary format. If it is text, specify "
+            f"its encoding, such as {option('encoding', 'utf-16')}"
         )
+    return CorruptInputError(
+        f"the file is not valid {(encoding or 'utf-8').upper()}. Specify its encoding, such as "
+        f"{option('encoding', 'windows-1252')} for CSV from Excel in Western Europe or the Americas"
+    )
 
 
 def standard_input() -> TextIO:

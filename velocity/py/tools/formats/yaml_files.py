@@ -31,7 +31,6 @@ from velocity.py.tools.formats.limits import DEPTH_MAX, table_advice, too_deep
 from velocity.py.tools.formats.notes import Notes
 from velocity.py.tools.formats.selection import Selection
 from velocity.py.tools.formats.spelling import option
-from velocity.py.tools.formats.streams import Text
 
 TEXT_MAX = 1 << 26  # characters per file, which is read into memory
 ALIASED_MAX = 10_000_000  # values that the aliases of a YAML document expand to
@@ -51,7 +50,7 @@ _QUOTED = re.compile(r"[\W\d]|_[\d_]*\Z|(?:y|n|yes|no|on|off|true|false|null)\Z"
 
 
 def documents(
-    text: Text, table: str | None, notes: Notes, needs_text: NeedsText | None = None
+    text: Iterator[str], table: str | None, notes: Notes, needs_text: NeedsText | None = None
 ) -> Iterator[tuple[int, Any]]:
     """Yield the file's documents. A top-level list, or the list `table`, yields its items.
 
@@ -74,18 +73,16 @@ def documents(
         raise CorruptInputError(f"invalid YAML: {problem}") from None
 
 
-def _read_all(text: Text) -> str:
+def _read_all(text: Iterator[str]) -> str:
     parts: list[str] = []
     size = 0
-    while (piece := text.read()) is not None:
+    for piece in text:
         parts.append(piece)
         size += len(piece)
         if size > TEXT_MAX:
             raise CorruptInputError(
                 f"the YAML file has more than {TEXT_MAX >> 20} million characters"
             )
-    if text.broken:
-        raise CorruptInputError(text.broken)
     return "".join(parts)
 
 

@@ -147,7 +147,7 @@ def _separator(value: Any) -> str:
 
 def _encoding(value: Any) -> str:
     try:
-        "".encode(_text(value))  # rejects codecs such as base64
+        b"a".decode(_text(value), "replace")  # rejects codecs such as base64 and idna
         return codecs.lookup(value).name
     except LookupError, ValueError:
         raise ValueError(f"names the unknown encoding {value!r}. Example: windows-1252") from None

@@ -9,7 +9,6 @@ from typing import Any
 from velocity.py.api.connect import TOKEN_MAX
 from velocity.py.config.tls import TLSConfig
 from velocity.py.records.enums import StorageMode
-from velocity.py.runtime.text import decode_text
 from velocity.py.tools.cli.common.arguments import Parser, one_of
 from velocity.py.tools.cli.common.settings import DATA_DIR_VARIABLE, Settings, warn
 from velocity.py.tools.console import redaction
@@ -22,7 +21,7 @@ HELP_WIDTH = 78
 CONNECT_VARIABLE = "VELOCITY_CONNECT"
 CONNECT_TIMEOUT = 5.0  # seconds
 TOKEN_VARIABLE = "VELOCITY_TOKEN"
-_TOKEN_FILE_MAX = 4 * TOKEN_MAX  # bytes, with space for UTF-16 and blank lines
+_TOKEN_FILE_MAX = 4 * TOKEN_MAX  # bytes, with space for a byte order mark and blank lines
 
 
 def add_command(
@@ -205,7 +204,7 @@ def read_token(option: str, path: str) -> str:
             data = file.read(_TOKEN_FILE_MAX + 1)
         if len(data) > _TOKEN_FILE_MAX:
             raise InputError(f"{option}: {path} must be at most {_TOKEN_FILE_MAX:,} bytes")
-        token = decode_text(data).strip()
+        token = data.decode("utf-8-sig").strip()
     except OSError as error:
         raise InputError(f"{option}: cannot read {path}: {error.strerror}") from None
     except UnicodeDecodeError:

@@ -31,7 +31,6 @@ from velocity.py.tools.cli.data.selection import (
 )
 from velocity.py.tools.console.descriptions import with_metadata
 from velocity.py.tools.formats.errors import InputError
-from velocity.py.tools.formats.json_values import decoded
 from velocity.py.tools.formats.streams import standard_input
 
 
@@ -142,11 +141,10 @@ def run_put(options: argparse.Namespace) -> int:
 
 
 def _read_standard_input() -> str:
-    file = standard_input()
     try:
-        return decoded(file.buffer.read(), file.encoding)
+        return standard_input().buffer.read().decode("utf-8-sig")
     except UnicodeDecodeError as error:
-        raise InputError(f"standard input is not valid {error.encoding}: {error.reason}") from None
+        raise InputError(f"standard input must be UTF-8 text: {error.reason}") from None
 
 
 def run_delete(options: argparse.Namespace) -> int:

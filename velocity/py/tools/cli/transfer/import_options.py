@@ -48,7 +48,7 @@ def add_arguments(parser: Parser) -> None:
     )
     add("--table", metavar="NAME", help="Excel sheet, SQLite table or nested list to read")
     add("--member", metavar="NAME", help="file to read from a zip archive")
-    add("--encoding", help="text encoding, such as cp1252 (default: detected)")
+    add("--encoding", help="text encoding, such as cp1252 or utf-16 (default: utf-8)")
     _add_conversions(parser)
     _add_layout(parser)
 

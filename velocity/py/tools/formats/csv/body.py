@@ -119,14 +119,12 @@ class Body:
         lines: list[int] = []
         rows: list[list[str]] = []
         size, width, suspects = 0, self._width, self._suspects
-        for line, cells in tokenizer.rows(piece, self._dialect):
+        for line, cells in tokenizer.rows(piece, self._dialect, self._keeps_empty):
             if line <= self._header.last_line or line == totals_line:
                 continue
             if not isinstance(cells, InputError):
                 if tokenizer.line > line:
                     self._check_quotes(line, tokenizer.lines)
-                if self._keeps_empty:
-                    cells = tokenizer.with_quoted_empty(cells, self._dialect)
                 if len(cells) != width or suspects.issuperset(map(str.strip, cells[:2])):
                     cells = self._adjusted(line, cells)
                 if isinstance(cells, InputError) and (

@@ -3,7 +3,6 @@
 import csv
 import io
 import re
-import sys
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
@@ -28,12 +27,14 @@ class Dialect(NamedTuple):
     spaced: bool = False  # spaces after a delimiter are skipped
     escape: str = ""  # within a quoted cell, it precedes a quote or itself
 
-    def reader(self, lines: Iterable[str], strict: bool = True) -> Any:
-        return reader(
+    def reader(self, lines: Iterable[str], strict: bool = True, nulls: bool = False) -> Any:
+        """With `nulls`, an empty cell that could be in quotes and is not becomes None."""
+        quoting: Any = csv.QUOTE_NOTNULL if nulls else csv.QUOTE_MINIMAL
+        return csv.reader(
             self._unescaped(lines) if self.escape else lines,
             delimiter=self.separator,
             quotechar=self.quote or None,
-            quoting=csv.QUOTE_MINIMAL if self.quote else csv.QUOTE_NONE,
+            quoting=quoting if self.quote else csv.QUOTE_NONE,
             skipinitialspace=self.spaced,
             strict=strict,
         )
@@ -157,24 +158,3 @@ def _widths(sample: str, dialect: Dialect) -> tuple[int, float]:
         return 1, 0
     width, count = max(widths.items(), key=lambda each: (each[1], each[0]))
     return width, count / widths.total()
-
-
-# csv.reader, with support for NUL characters on Python 3.10.
-if sys.version_info >= (3, 11):
-    reader = csv.reader
-else:
-    _STAND_IN = "\ud800"  # a lone surrogate, which no document can contain
-
-    class reader:
-        def __init__(self, lines: Iterable[str], **dialect: Any) -> None:
-            self._rows = csv.reader((line.replace("\0", _STAND_IN) for line in lines), **dialect)
-
-        def __iter__(self) -> reader:
-            return self
-
-        def __next__(self) -> list[str]:
-            return [cell.replace(_STAND_IN, "\0") for cell in next(self._rows)]
-
-        @property
-        def line_num(self) -> int:
-            return self._rows.line_num

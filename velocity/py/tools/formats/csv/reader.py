@@ -6,7 +6,6 @@ them. An ambiguity is therefore found before the first document is returned.
 
 import codecs
 import io
-import json
 import os
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
@@ -35,8 +34,8 @@ from velocity.py.tools.formats.csv.inference import (
 from velocity.py.tools.formats.csv.tokenizer import PIECE, QUOTED_EMPTY, Tokenizer
 from velocity.py.tools.formats.errors import CorruptInputError, InputError
 from velocity.py.tools.formats.options import ALL_COLUMNS, CellRange, ReadOptions
-from velocity.py.tools.formats.spelling import option, option_problem
-from velocity.py.tools.formats.streams import Text
+from velocity.py.tools.formats.spelling import option_problem
+from velocity.py.tools.formats.streams import text_chunks
 from velocity.py.tools.formats.tabular.cells import unguarded
 from velocity.py.tools.formats.tabular.converters import Converter
 from velocity.py.tools.formats.tabular.header import (
@@ -81,9 +80,6 @@ class Delimited:
         """
         self._file, self._start, self._begin = file, start, file.tell()
         self._options, self._notes = options, notes
-        encoding = json.detect_encoding(start).upper()
-        if not options.encoding and not encoding.startswith("UTF-8"):
-            notes.append(f"the encoding is {encoding}. Use {option('encoding')} to change it")
         exported = export_separator(start, options)
         self._is_export = exported is not None
         # An export has no titles or totals, and its names and line breaks are meant as they are.
@@ -137,7 +133,7 @@ class Delimited:
 
     def _tokenizer(self) -> Tokenizer:
         self._file.seek(self._begin)
-        text = Text(self._file, self._start, self._options.encoding, self._layout.guess)
+        text = text_chunks(self._file, self._options.encoding, self._layout.guess)
         return Tokenizer(text, self._skipped, self._last_line, self._columns)
 
     def _blocks(self) -> Iterator[Block]:

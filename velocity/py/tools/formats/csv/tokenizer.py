@@ -11,7 +11,6 @@ from itertools import islice
 from velocity.py.tools.formats.csv.dialect import Dialect
 from velocity.py.tools.formats.errors import CorruptInputError, InputError
 from velocity.py.tools.formats.spelling import option
-from velocity.py.tools.formats.streams import Text
 
 ROW_MAX = 1 << 24  # characters
 COLUMNS_MAX = 100_000
@@ -43,7 +42,9 @@ class Tokenizer:
         size: The number of their characters.
     """
 
-    def __init__(self, text: Text, skipped: int, last_line: int | None, columns: slice) -> None:
+    def __init__(
+        self, text: Iterator[str], skipped: int, last_line: int | None, columns: slice
+    ) -> None:
         """The first `skipped` lines and those after `last_line` are not parsed."""
         self.line, self.first_line, self.size = 0, 1, 0
         self.lines: list[str] = []
@@ -66,19 +67,26 @@ class Tokenizer:
             if piece := rest.read():
                 return piece
 
-    def rows(self, piece: str, dialect: Dialect) -> Iterator[tuple[int, list[str] | InputError]]:
+    def rows(
+        self, piece: str, dialect: Dialect, keeps_empty: bool = False
+    ) -> Iterator[tuple[int, list[str] | InputError]]:
         """Yield each row with its first line, until a row ends where a piece ends.
 
-        A CorruptInputError is the last row of the text.
+        With `keeps_empty`, an empty cell in quotes is QUOTED_EMPTY. A CorruptInputError is the last
+        row of the text.
         """
         csv.field_size_limit(ROW_MAX)
         self._pending.extend(io.StringIO(piece, newline=""))
-        rows = dialect.reader(self._lines(dialect))
+        keeps_empty = keeps_empty and bool(dialect.quote)
+        rows = dialect.reader(self._lines(dialect), nulls=keeps_empty)
         while self._pending:
             self.first_line = first = self.line + 1
             self.lines.clear()
             try:
-                yield first, next(rows)[self._columns]
+                cells = next(rows)[self._columns]
+                if keeps_empty and not all(cells):
+                    cells = ["" if cell is None else cell or QUOTED_EMPTY for cell in cells]
+                yield first, cells
             except csv.Error as error:  # the next row begins on the next line
                 rest = f" (the row continues to line {self.line})" if self.line > first else ""
                 advice = self.escape_advice(dialect) or quote_advice()
@@ -94,20 +102,6 @@ class Tokenizer:
             return ""
         remedy = option("escape", "\\")
         return f"If a backslash escapes quotes in this file, as Spark writes it, use {remedy}"
-
-    def with_quoted_empty(self, cells: list[str], dialect: Dialect) -> list[str]:
-        """Return the cells of the last row, with QUOTED_EMPTY where it applies.
-
-        The csv module does not tell them from other empty cells. Doubling each pair of quotes puts
-        a quote into them, and moves no cell's boundary.
-        """
-        text, pair = "".join(self.lines), 2 * dialect.quote
-        if not pair or "" not in cells or pair not in text:
-            return cells
-        with suppress(csv.Error):  # a cell has become too long
-            doubled = next(dialect.reader([text.replace(pair, 2 * pair)]))[self._columns]
-            return [cell or (other and QUOTED_EMPTY) for cell, other in zip(cells, doubled)]
-        return cells
 
     def all_rows(self, dialect: Dialect) -> Iterator[tuple[int, list[str] | InputError]]:
         """Like `rows`, up to the end of the readable text."""
@@ -178,25 +172,29 @@ def _until(last_line: int, pieces: Iterator[str]) -> Iterator[str]:
         yield "".join(lines)
 
 
-def _pieces(text: Text) -> Iterator[str]:
+def _pieces(text: Iterator[str]) -> Iterator[str]:
     """Yield the text in non-empty pieces that end with a line."""
     complete: list[str] = []
     partial: list[str] = []  # the beginning of a line
     size = partial_size = 0
-    while partial_size <= ROW_MAX and (chunk := text.read()) is not None:
-        if end := max(chunk.rfind("\n"), chunk.rfind("\r")) + 1:
-            complete += [*partial, chunk[:end]]
-            size += partial_size + end
-            partial, partial_size = [], 0
-        partial.append(chunk[end:])
-        partial_size += len(chunk) - end
-        if size >= PIECE:
-            piece, complete, size = "".join(complete), [], 0
-            yield piece
-    broken = LONG_ROW if partial_size > ROW_MAX else text.broken
-    if not text.broken and "".join(partial[-2:]).endswith("\0"):
-        broken = _NUL_AT_END
-    if piece := "".join(complete if broken else complete + partial):
+    try:
+        for chunk in text:
+            if end := max(chunk.rfind("\n"), chunk.rfind("\r")) + 1:
+                complete += [*partial, chunk[:end]]
+                size += partial_size + end
+                partial, partial_size = [], 0
+            partial.append(chunk[end:])
+            partial_size += len(chunk) - end
+            if size >= PIECE:
+                piece, complete, size = "".join(complete), [], 0
+                yield piece
+            if partial_size > ROW_MAX:
+                raise CorruptInputError(_NUL_AT_END if chunk.endswith("\0") else LONG_ROW)
+        if partial and partial[-1].endswith("\0"):
+            raise CorruptInputError(_NUL_AT_END)
+    except CorruptInputError:
+        if complete:
+            yield "".join(complete)
+        raise
+    if piece := "".join(complete + partial):
         yield piece
-    if broken:
-        raise CorruptInputError(broken)
