@@ -11,10 +11,11 @@ from support.waiting import DEADLINE
 
 CORE = Path(__file__).parents[2] / "velocity" / "_core"
 HEADERS = """
+#define const  /* the versions differ in it, which does not affect a call */
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
-_Static_assert(OPENSSL_VERSION_MAJOR == 3, "");
+_Static_assert(OPENSSL_VERSION_MAJOR >= 3, "");
 """
 COMPARISON = """
 #include "serve/transport/openssl.h"
@@ -45,6 +46,6 @@ def compile_errors(source):
 @pytest.mark.slow
 def test_declarations_match_the_headers():
     if compile_errors(HEADERS):
-        pytest.skip("the development package of OpenSSL 3 is not installed")
+        pytest.skip("the development package of OpenSSL 3 or 4 is not installed")
     assert compile_errors(HEADERS + COMPARISON) == ""
     assert compile_errors(HEADERS + COMPARISON + "REDECLARE(long, SSL_do_handshake, SSL *)")

@@ -7,7 +7,7 @@ from collections.abc import Container
 from contextlib import suppress
 
 # Loading the system's libssl aborts the process on macOS.
-SYSTEM_OPENSSL = ("libssl.so.3", "libssl.so.1.1") if sys.platform == "linux" else ()
+SYSTEM_OPENSSL = ("libssl.so.4", "libssl.so.3", "libssl.so.1.1") if sys.platform == "linux" else ()
 
 
 def peak_resident_bytes() -> int:

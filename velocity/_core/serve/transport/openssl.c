@@ -23,7 +23,7 @@ static bool resolve(void *library) {
     if (!(openssl.name = (result(*)(__VA_ARGS__))dlsym(library, #name))) return false;
     OPENSSL_FUNCTIONS(RESOLVE)
     unsigned long version = openssl.OpenSSL_version_num();  /* LibreSSL reports 2 */
-    return (version >> 12 == 0x10101 || version >> 28 == 3) &&
+    return (version >> 12 == 0x10101 || version >> 28 == 3 || version >> 28 == 4) &&
            openssl.OPENSSL_init_ssl(OSSL_OPENSSL_INIT_LOAD_SSL_STRINGS, NULL);
 }
 
@@ -36,7 +36,7 @@ bool openssl_load(const char *path) {
     allow_calls();
     if (first) {
         pthread_atfork(exclude_calls, allow_calls, in_child);
-        atexit(at_exit);  /* it runs before the handler that OpenSSL has registered */
+        atexit(at_exit);  /* it runs before any handler that OpenSSL has registered */
     }
     return loaded;
 }

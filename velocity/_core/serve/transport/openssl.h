@@ -1,5 +1,5 @@
 /* openssl.h: the part of OpenSSL's API that tls.c uses, loaded at run time. Building needs neither
- * its headers nor its library. The declarations hold for 1.1.1 and 3.x, and
+ * its headers nor its library. The declarations hold for 1.1.1, 3.x and 4.x, and
  * tests/unit/test_openssl_declarations.py compares them with the headers.
  *
  * Thread-safe.
@@ -87,15 +87,15 @@ struct ossl_init_settings_st;
     X(void, SSL_set_connect_state, SSL *) \
     X(int, SSL_write_ex, SSL *, const void *, size_t, size_t *) \
     X(const SSL_METHOD *, TLS_method, void) \
-    X(ASN1_STRING *, X509_NAME_ENTRY_get_data, const X509_NAME_ENTRY *) \
-    X(X509_NAME_ENTRY *, X509_NAME_get_entry, const X509_NAME *, int) \
+    X(const ASN1_STRING *, X509_NAME_ENTRY_get_data, const X509_NAME_ENTRY *) \
+    X(const X509_NAME_ENTRY *, X509_NAME_get_entry, const X509_NAME *, int) \
     X(int, X509_NAME_get_index_by_NID, const X509_NAME *, int, int) \
     X(int, X509_VERIFY_PARAM_set1_host, X509_VERIFY_PARAM *, const char *, size_t) \
     X(int, X509_VERIFY_PARAM_set1_ip, X509_VERIFY_PARAM *, const unsigned char *, size_t) \
     X(int, X509_VERIFY_PARAM_set_flags, X509_VERIFY_PARAM *, unsigned long) \
     X(void, X509_VERIFY_PARAM_set_hostflags, X509_VERIFY_PARAM *, unsigned int) \
     X(void *, X509_get_ext_d2i, const X509 *, int, int *, int *) \
-    X(X509_NAME *, X509_get_subject_name, const X509 *) \
+    X(const X509_NAME *, X509_get_subject_name, const X509 *) \
     X(const char *, X509_verify_cert_error_string, long)
 
 #define OPENSSL_CONSTANT(name, value) OSSL_##name = value,
