@@ -4,8 +4,6 @@ import shutil
 import socket
 import ssl
 import subprocess
-import sys
-from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -21,34 +19,9 @@ from velocity.py.tools.cli import main
 
 pytestmark = pytest.mark.unsampled
 
-TOOLS = ["cryptography", "openssl"]
-
 
 def init_certs(directory, *arguments):
     return main(["cluster", "init-certs", str(directory), *arguments])
-
-
-@contextmanager
-def signing_with(tool):
-    """For "openssl", make cryptography unavailable, as in an installation without extras."""
-    with pytest.MonkeyPatch.context() as patch:
-        if tool == "openssl":
-            if shutil.which("openssl") is None:
-                pytest.skip("needs the openssl program")
-            patch.setitem(sys.modules, "cryptography", None)
-            forget_authority(patch)
-        yield
-
-
-def forget_authority(patch):
-    patch.delitem(sys.modules, "velocity.py.tools.cli.admin.authority", raising=False)
-    patch.delattr("velocity.py.tools.cli.admin.authority", raising=False)
-
-
-@pytest.fixture(params=TOOLS)
-def each_tool(request):
-    with signing_with(request.param):
-        yield
 
 
 def strictly_verified(directory, name, ca=None):
@@ -70,32 +43,28 @@ def contents(directory):
     return {each.name: each.read_bytes() for each in directory.iterdir()}
 
 
-def test_certificates_pass_strict_verification_and_need_no_program(tmp_path, monkeypatch):
-    monkeypatch.setenv("PATH", "")
+def test_certificates_pass_strict_verification(tmp_path):
     assert init_certs(tmp_path, f"n1={HOST},db1.example") == 0
     certificate = strictly_verified(tmp_path, "n1")
     assert certificate["subject"] == ((("commonName", "n1"),),)
     assert certificate["subjectAltName"] == (("IP Address", HOST), ("DNS", "db1.example"))
 
 
-@pytest.mark.parametrize("tool", TOOLS)
 @pytest.mark.slow
-def test_renewal_keeps_the_key_and_the_hosts(tool, tmp_path):
+def test_renewal_keeps_the_key_and_the_hosts(tmp_path):
     tls = Authority(tmp_path, "n2").sign("n1", days=-1, dns_names=["db1.example", "$HOME#'x"])
     before, end = contents(tmp_path), certificate_end(tls.cert)
-    with signing_with(tool):
-        assert init_certs(tmp_path, "--renew", "n1") == 0
+    assert init_certs(tmp_path, "--renew", "n1") == 0
     assert [name for name, now in contents(tmp_path).items() if now != before[name]] == ["n1.pem"]
     assert certificate_end(tls.cert) > end
     hosts = strictly_verified(tmp_path, "n1")["subjectAltName"]
     assert hosts[1:] == (("DNS", "db1.example"), ("DNS", "$HOME#'x"))
-    with signing_with(tool):
-        assert init_certs(tmp_path, "--renew", f"n1={HOST}") == 0
+    assert init_certs(tmp_path, "--renew", f"n1={HOST}") == 0
     assert strictly_verified(tmp_path, "n1")["subjectAltName"] == (("IP Address", HOST),)
 
 
 @pytest.mark.slow
-def test_a_renewed_ca_and_its_predecessor_accept_the_same_certificates(each_tool, tmp_path):
+def test_a_renewed_ca_and_its_predecessor_accept_the_same_certificates(tmp_path):
     made, other = tmp_path / "made", Authority(tmp_path / "other").directory / "ca.pem"
     ca = Authority(made, "n1").tls("n1").ca
     previous = shutil.copy(ca, tmp_path)
@@ -107,7 +76,7 @@ def test_a_renewed_ca_and_its_predecessor_accept_the_same_certificates(each_tool
 
 
 @pytest.mark.slow
-def test_a_failed_renewal_changes_nothing(each_tool, tmp_path, capsys):
+def test_a_failed_renewal_changes_nothing(tmp_path, capsys):
     Authority(tmp_path, "n1", "n2")
     shutil.copy(tmp_path / "n1.key", tmp_path / "n2.key")
     before = contents(tmp_path)
@@ -118,7 +87,7 @@ def test_a_failed_renewal_changes_nothing(each_tool, tmp_path, capsys):
 
 
 @pytest.mark.skipif(shutil.which("openssl") is None, reason="openssl makes the CA")
-def test_a_ca_of_the_previous_release_still_signs(each_tool, tmp_path):
+def test_a_ca_from_the_openssl_program_signs(tmp_path):
     (tmp_path / "settings").write_text(
         "[req]\ndistinguished_name = name\n[name]\n[ca]\nbasicConstraints = critical, CA:TRUE\n"
         "keyUsage = critical, keyCertSign, cRLSign\nsubjectKeyIdentifier = hash\n"
@@ -140,35 +109,19 @@ def test_a_ca_of_the_previous_release_still_signs(each_tool, tmp_path):
 
 
 def profile(path):
-    """Return the properties of a certificate that do not depend on its key."""
+    """Return the properties of a certificate that a renewal keeps."""
     found = x509.load_pem_x509_certificate(path.read_bytes())
-    key_ids = (x509.SubjectKeyIdentifier, x509.AuthorityKeyIdentifier)
-    return (
-        found.subject.public_bytes(),
-        found.issuer.public_bytes(),
-        found.signature_algorithm_oid,
-        found.public_key().curve.name,
-        round((found.not_valid_after_utc - found.not_valid_before_utc).total_seconds() / 3600),
-        [(e.oid, e.critical, isinstance(e.value, key_ids) or e.value) for e in found.extensions],
-        path.with_suffix(".key").read_text().splitlines()[0],
-        path.with_suffix(".key").stat().st_mode,
-    )
+    return found.subject, found.issuer, found.public_key(), list(found.extensions)
 
 
-@pytest.mark.parametrize(("first", "second"), [TOOLS, TOOLS[::-1]])
 @pytest.mark.slow
-def test_both_tools_make_equivalent_certificates_and_share_a_ca(first, second, tmp_path):
+def test_renewal_keeps_the_names_and_extensions(tmp_path):
     made = tmp_path / "-a $directory"
-    with signing_with(first):
-        assert init_certs(made, f"n_1={HOST},*.db.example,::1,fe80::1%eth0", "app") == 0
-    assert strictly_verified(made, "n_1")
+    assert init_certs(made, f"n_1={HOST},*.db.example,::1,fe80::1%eth0", "app") == 0
     before = {path: profile(path) for path in made.glob("*.pem")}
-    previous = shutil.copy(made / "ca.pem", tmp_path)
-    with signing_with(second):
-        assert init_certs(made, "--renew", "ca", "n_1", "app") == 0
-        assert init_certs(made, f"n2={HOST}") == 0
+    assert init_certs(made, "--renew", "ca", "n_1", "app") == 0
     assert {path: profile(path) for path in before} == before and len(before) == 3
-    assert strictly_verified(made, "n_1") and strictly_verified(made, "n2", previous)
+    assert strictly_verified(made, "n_1")
 
 
 def write_foreign_ca(directory, key, key_id, encryption):
@@ -186,36 +139,20 @@ def write_foreign_ca(directory, key, key_id, encryption):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("tool", TOOLS)
 @pytest.mark.parametrize("key_id", [b"custom", None])
-def test_a_foreign_ca_keeps_its_name_and_key_id(tool, key_id, tmp_path, capsys):
+def test_a_foreign_ca_keeps_its_name_and_key_id(key_id, tmp_path, capsys):
     key = rsa.generate_private_key(65537, 2048)
     name = write_foreign_ca(tmp_path, key, key_id, serialization.NoEncryption())
-    with signing_with(tool):
-        assert init_certs(tmp_path, "n1") == 2 and "has expired" in capsys.readouterr().err
-        assert init_certs(tmp_path, "--renew", "ca") == init_certs(tmp_path, f"n1={HOST}") == 0
+    assert init_certs(tmp_path, "n1") == 2 and "has expired" in capsys.readouterr().err
+    assert init_certs(tmp_path, "--renew", "ca") == init_certs(tmp_path, f"n1={HOST}") == 0
     renewed = x509.load_pem_x509_certificate((tmp_path / "ca.pem").read_bytes())
     found = renewed.extensions.get_extension_for_class(x509.SubjectKeyIdentifier).value
     assert found.digest == (key_id or found.from_public_key(key.public_key()).digest)
     assert renewed.subject == name and strictly_verified(tmp_path, "n1")
 
 
-@pytest.mark.parametrize("tool", TOOLS)
-def test_an_encrypted_key_is_rejected(tool, tmp_path, capsys):
+def test_an_encrypted_key_is_rejected(tmp_path, capsys):
     encryption = serialization.BestAvailableEncryption(b"secret")
     write_foreign_ca(tmp_path, rsa.generate_private_key(65537, 2048), None, encryption)
-    with signing_with(tool):
-        assert init_certs(tmp_path, "n1") == 2
+    assert init_certs(tmp_path, "n1") == 2
     assert "unencrypted PEM key" in capsys.readouterr().err
-
-
-def test_an_old_cryptography_falls_back_and_a_failing_openssl_is_reported(
-    tmp_path, monkeypatch, capsys
-):
-    forget_authority(monkeypatch)
-    monkeypatch.setattr(x509, "Certificate", object)
-    (tmp_path / "openssl").write_text("#!/bin/sh\necho unknown curve >&2; exit 1\n")
-    (tmp_path / "openssl").chmod(0o700)
-    monkeypatch.setenv("PATH", str(tmp_path))
-    assert init_certs(tmp_path / "made", "n1") == 2 and not (tmp_path / "made").exists()
-    assert "openssl ecparam failed: unknown curve" in capsys.readouterr().err

@@ -119,28 +119,33 @@ def test_a_rejected_certificate_fails_without_retries(authority, tmp_path, mista
 
 
 WITHOUT_CRYPTOGRAPHY = """
-import os, sys
+import sys
 sys.modules["cryptography"] = None
-os.environ["PATH"] = ""
-import velocity
 from velocity.py.tools.cli import main
-tls = velocity.TLSConfig("ca.pem", "server.pem", "server.key")
-with velocity.open() as db, velocity.serve(db, "127.0.0.1:0", tls=tls) as server:
-    with velocity.connect(*server.addresses, tls=tls) as client:
-        print(client.health().checks["certificate"])
-sys.exit(main(["cluster", "init-certs", ".", "more"]))
+sys.exit(main())
 """
+FILES = "--tls-ca ca.pem --tls-cert server.pem --tls-key server.key"
 
 
 @pytest.mark.slow
-def test_only_init_certs_requires_cryptography_or_openssl(authority):
-    authority.sign("server", days=2)
-    done = subprocess.run(
-        [sys.executable, "-c", WITHOUT_CRYPTOGRAPHY],
-        cwd=authority.directory,
-        capture_output=True,
-        text=True,
-        timeout=DEADLINE,
-    )
-    assert "server.pem expires on" in done.stdout, done.stderr
+@pytest.mark.parametrize(
+    "command",
+    [
+        "cluster init-certs . more",
+        f"serve -d data --listen 127.0.0.1:0 {FILES}",
+        f"status --connect {{address}} {FILES}",
+    ],
+    ids=["init-certs", "server", "client"],
+)
+def test_tls_requires_its_extra(authority, command):
+    tls = authority.sign("server", days=2)
+    with velocity.open() as db, velocity.serve(db, "127.0.0.1:0", tls=tls) as server:
+        arguments = command.format(address=server.addresses[0]).split()
+        done = subprocess.run(
+            [sys.executable, "-c", WITHOUT_CRYPTOGRAPHY, *arguments],
+            cwd=authority.directory,
+            capture_output=True,
+            text=True,
+            timeout=DEADLINE,
+        )
     assert done.returncode == 2 and "velocitydb[tls]" in done.stderr

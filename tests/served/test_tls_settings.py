@@ -1,5 +1,6 @@
 """TLS settings that the core cannot apply: revocation lists, and contexts that a program makes."""
 
+import re
 import ssl
 
 import pytest
@@ -71,6 +72,19 @@ def test_a_list_in_ca_takes_effect_and_ends_without_a_restart(
             connect(server, STOLEN).close()
             relayed.create_collection("c").put("a", {"n": 1})
             assert before["c"]["a"]["n"] == 1
+
+
+def test_health_reports_the_relay_and_its_cause(db, tmp_path, tls_mode):
+    assert "tls" not in db.health().checks
+    tls = SERVER.install(tmp_path, ROOT.pem)
+    with velocity.serve(db, f"{HOST}:0", tls=tls):
+        check = db.health().checks["tls"]
+        assert check == "ok" if tls_mode == "core" else "VELOCITY_OPENSSL" in check
+        tls.ca.write_bytes(ROOT.pem + OURS.revoking(STOLEN))
+        assert re.match("ok: .* relay.* revocation list", db.health().checks["tls"])
+    (tmp_path / "crl.pem").write_bytes(OURS.revoking(STOLEN))
+    with velocity.serve(db, f"{HOST}:0", tls=as_class(RevokingServer, tls)):
+        assert re.match("ok: .* relay.* overridden", db.health().checks["tls"])
 
 
 def test_an_outdated_list_still_revokes_an_intermediate_ca(db, tmp_path, connect, check_revoked):

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from datetime import datetime
 from typing import NamedTuple
 
-from velocity.py.tls.x509 import certificates_in
+from velocity.py.tls.pem import certificates_in
 
 
 class CertificateStatus(NamedTuple):

@@ -110,6 +110,8 @@ class Monitoring:
             alerts["replica_lag"] = lag_alert(self.stats().lag)
         if self._certificates:
             alerts["certificate"] = certificate_alert(self._certificates, now)
+        if relays := [each._tls.relay_check() for each in list(self.servers) if each._tls]:
+            alerts["tls"] = max(relays)  # a warning, else any relay
         return alerts | self.alerts
 
     def calls(self) -> dict[str, dict[str, Any]]:

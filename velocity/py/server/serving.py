@@ -103,8 +103,8 @@ class Server:
             sockets = [each.socket for each in self._listeners]
             secured = [each for each in sockets if tls and (node or each.family != socket.AF_UNIX)]
             engine, tls = None if forwards else backend.engine, tls if secured else None
-            endpoint = None if tls is None else endpoint_of(tls, True, self._holder())
-            self._clients = Clients(db, engine, endpoint, node, shared)
+            self._tls = None if tls is None else endpoint_of(tls, True, self._holder())
+            self._clients = Clients(db, engine, self._tls, node, shared)
             self._core = SocketServer(
                 self._handler,
                 self._queries.statements,

@@ -17,6 +17,7 @@ from velocity._core.loggers import logger
 from velocity.py.runtime.threads import native_lock
 from velocity.py.tls.holder import Holder, server_at
 from velocity.py.tls.loading import contents_of, presenting_context
+from velocity.py.tls.pem import require_cryptography
 from velocity.py.tls.renewal import Credentials, check_renewal
 
 RETRY_INTERVAL = 1.0  # seconds between the handshakes that try rejected files again
@@ -36,6 +37,7 @@ class Certificates[T](ABC):
 
     def __init__(self, holder: Holder, *paths: str) -> None:
         """Load the files. Raises ConfigError."""
+        require_cryptography()
         self._holder = holder
         self._paths = [os.path.abspath(each) for each in paths]  # the working directory may change
         self._seen = contents_of(self._paths)

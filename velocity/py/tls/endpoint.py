@@ -14,11 +14,11 @@ from velocity._core.engine import TLSContext
 from velocity._core.errors import ConfigError
 from velocity.py.tls.certificates import Certificates
 from velocity.py.tls.errors import without_internals
-from velocity.py.tls.filter import Filter, PythonFilter, core_has_tls
+from velocity.py.tls.filter import VERSIONS, Filter, PythonFilter, core_has_tls
 from velocity.py.tls.holder import Holder
 from velocity.py.tls.loading import contents_of, load_context
+from velocity.py.tls.pem import Serial, revoked_in
 from velocity.py.tls.socket import TLSSocket
-from velocity.py.tls.x509 import Serial, revoked_in
 
 
 class PythonContext(NamedTuple):
@@ -84,6 +84,22 @@ class TLSEndpoint(Certificates[Context]):
         return (
             f"cannot reload the TLS certificates, so the previous ones stay in use ({problem}). "
             "Fix the files"
+        )
+
+    def relay_check(self) -> str:
+        """Return a server's health check `tls`: whether new connections use the relay, and why."""
+        if not isinstance(self.current, PythonContext):
+            return "ok"
+        relayed = "connections use the TLS relay, which is slower, because"
+        if self._override is not None:
+            return f"ok: {relayed} tls.for_server() is overridden"
+        if self.current.revoked:
+            return f"ok: {relayed} tls.ca has a revocation list"
+        if os.environ.get("VELOCITY_OPENSSL") == "none":
+            return f"ok: {relayed} VELOCITY_OPENSSL is 'none'"
+        return (
+            f"warning: {relayed} the core cannot load {VERSIONS}. Set VELOCITY_OPENSSL to the path "
+            "of its libssl, or to 'none'"
         )
 
     def wrap_socket(self, sock: socket.socket, server_hostname: str | None = None) -> socket.socket:

@@ -10,9 +10,10 @@ from velocity._core.errors import ConfigError
 from velocity.py.platform.process import SYSTEM_OPENSSL
 from velocity.py.runtime.threads import native_lock
 from velocity.py.tls.errors import REVOKED
-from velocity.py.tls.x509 import Serial, certificates_in
+from velocity.py.tls.pem import Serial, certificates_in
 
 RECORD_SIZE = 16 << 10  # maximum plaintext bytes in a TLS record
+VERSIONS = "OpenSSL 1.1.1, 3 or 4"  # that the core accepts
 
 
 def core_has_tls() -> bool:
@@ -24,7 +25,7 @@ def core_has_tls() -> bool:
     loaded = any(load_openssl(None if each is None else os.fsencode(each)) for each in paths)
     if chosen and not loaded:
         raise ConfigError(
-            f"VELOCITY_OPENSSL must be 'none' or the libssl of OpenSSL 1.1.1 or 3, got {chosen!r}"
+            f"VELOCITY_OPENSSL must be 'none' or the libssl of {VERSIONS}, got {chosen!r}"
         )
     return loaded
 
@@ -80,10 +81,8 @@ class PythonFilter:
         """
         if not self._revoked or (own := self._tls.getpeercert(binary_form=True)) is None:
             return
-        native = self._tls._sslobj  # type: ignore[attr-defined]  # the chain is public from 3.13
-        chain = [each.public_bytes() for each in native.get_verified_chain() or ()]
-        pem = "".join(chain) or ssl.DER_cert_to_PEM_cert(own)  # a resumed session has no chain
-        found = certificates_in(pem.encode())
+        chain = self._tls.get_verified_chain() or [own]  # a resumed session has no chain
+        found = certificates_in("".join(map(ssl.DER_cert_to_PEM_cert, chain)).encode())
         if len(found) < len(chain) or any(each.serial in self._revoked for each in found):
             error = ssl.SSLCertVerificationError(ssl.SSL_ERROR_SSL, "certificate revoked")
             error.verify_code, error.verify_message = REVOKED, "certificate revoked"

@@ -16,7 +16,7 @@ from velocity.py.tls.errors import without_internals
 from velocity.py.tls.filter import PythonFilter
 from velocity.py.tls.holder import Holder, Side
 from velocity.py.tls.loading import load_certificate, presenting_context, verifying_context
-from velocity.py.tls.x509 import Certificate, certificates_in, revoked_in
+from velocity.py.tls.pem import Certificate, certificates_in, revoked_in
 
 _IGNORE_TIME = 0x200000  # X509_V_FLAG_NO_CHECK_TIME, for which `ssl` has no name
 _WRONG_USAGE = 26  # X509_V_ERR_INVALID_PURPOSE
@@ -137,7 +137,7 @@ class _Renewal:
         context = verifying_context(peer.side is Side.CLIENT, bool(peer.host))
         anchors = credentials.authorities if credentials is self._old else self._authorities
         for each in anchors if peer.uses_ca else anchors + credentials.chain:
-            context.load_verify_locations(cadata=each.der)
+            context.load_verify_locations(cadata=each.pem)
         if credentials is self._old and self._is_replaced:  # it may be replaced for having expired
             context.verify_flags |= _IGNORE_TIME
         presenter = credentials.presenters[peer.side]

@@ -49,9 +49,7 @@ def establish_server_id(
 def _own_id(key: Path, candidate: Path) -> str:
     if os.path.lexists(key):
         if (id := _id_in(key)) is None:
-            raise ConfigError(
-                f"{key} must contain a private key of 64 hexadecimal ASCII digits"
-            )
+            raise ConfigError(f"{key} must contain a private key of 64 hexadecimal ASCII digits")
         return id
     if (id := _id_in(candidate)) is None:
         candidate.unlink(missing_ok=True)  # a crash has left it incomplete

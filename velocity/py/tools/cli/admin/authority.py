@@ -5,7 +5,7 @@ It uses `cryptography`, because Python's `ssl` module cannot create certificates
 
 import ipaddress
 from collections.abc import Sequence
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import Any, NamedTuple
 
 from cryptography import x509
@@ -14,10 +14,9 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.x509.oid import NameOID
 
-from velocity.py.tools.cli.admin.certificate_profile import CA_NAME, CLOCK_SKEW, VALIDITY
-
-if not hasattr(x509.Certificate, "not_valid_after_utc"):
-    raise ImportError("cryptography must be version 42 or newer")
+VALIDITY = timedelta(days=3650)
+CLOCK_SKEW = timedelta(hours=1)  # a new certificate is valid on a machine that is this far behind
+CA_NAME = "VelocityDB cluster"
 
 _PEM = serialization.Encoding.PEM
 _USES = (

@@ -1,7 +1,9 @@
 """The cluster command: membership, repair and certificates."""
 
 import argparse
+import ipaddress
 import os
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import astuple
@@ -12,11 +14,7 @@ from velocity._core.errors import ConfigError
 from velocity.py.api.database import VelocityDB
 from velocity.py.cluster.skipped import SKIPPED_FILE
 from velocity.py.config.cluster import checked_name
-from velocity.py.tools.cli.admin.certificates import (
-    checked_host,
-    make_certificates,
-    renew_certificates,
-)
+from velocity.py.tls.pem import require_cryptography
 from velocity.py.tools.cli.common.arguments import Parser
 from velocity.py.tools.cli.common.console import print_notice
 from velocity.py.tools.cli.common.database import MONGODB
@@ -39,6 +37,7 @@ from velocity.py.tools.formats.errors import InputError
 from velocity.py.tools.formats.json_text import dump_json
 
 EXIT_DIVERGED, EXIT_NOT_COMPARED = 1, 3
+_HOST = re.compile(r"[A-Za-z0-9*]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?", re.ASCII)
 
 
 def add_commands(commands: Any) -> None:
@@ -211,7 +210,7 @@ def _add_certificate_actions(actions: Any) -> None:
         run_certificates,
         "create TLS certificates for nodes and clients",
         ["cluster init-certs certs n1=10.0.0.1 n2=10.0.0.2,db2.example.com admin"],
-        "Creates a CA too, unless the directory has one. Requires openssl or the tls extra.",
+        "Creates a CA too, unless the directory has one. Requires the tls extra.",
     )
     parser.add_argument("directory", help="directory for ca.pem, NAME.pem and their keys")
     parser.add_argument(
@@ -408,7 +407,19 @@ def run_recover(options: argparse.Namespace) -> int:
     return 0
 
 
+def _check_host(host: str) -> None:
+    """Raise InputError unless the host is an IP address or a DNS name."""
+    try:
+        ipaddress.ip_address(host)
+    except ValueError:
+        if not _HOST.fullmatch(host):
+            raise InputError(f"host must be an IP address or a DNS name, got {host!r}") from None
+
+
 def run_certificates(options: argparse.Namespace) -> int:
+    require_cryptography()
+    from velocity.py.tools.cli.admin.certificates import make_certificates, renew_certificates
+
     hosts_by_name: dict[str, list[str]] = {}
     for each in options.names:
         name, _, hosts = each.partition("=")
@@ -416,7 +427,7 @@ def run_certificates(options: argparse.Namespace) -> int:
             raise InputError(f"certificate names must be unique and not 'ca', got {name!r}")
         hosts_by_name[name] = hosts.split(",") if hosts else []
         for host in hosts_by_name[name]:
-            checked_host(host)
+            _check_host(host)
     make = renew_certificates if options.renew else make_certificates
     created = make(options.directory, hosts_by_name)
     print_result(options, {"files": created}, *created)

@@ -37,6 +37,7 @@ const CHECKS = {
   recovery: "Recovery at startup", clock: "The system clock", replica: "Checksums of this replica",
   replica_lag: "Lag behind the owner", memory: "The max_memory limit",
   certificate: "Expiry of the TLS certificates", owner: "Another process has the database open",
+  tls: "Use of the TLS relay",
 };
 const LEVELS = {ok: "OK", warning: "Warning", error: "Failed"};
 
