@@ -136,7 +136,7 @@ def methods():
         (kind, name): value
         for kind in (*type(users).__mro__, velocity.VelocityDB)
         for name, value in vars(kind).items()
-        if not name.startswith("__annotat")  # Python 3.14 adds these when they are first read
+        if not name.startswith("__annotat")  # Python adds these when they are first read
     }
 before = methods()
 velocity.open(sys.argv[1], share=True, tracing=True).create_collection("shared")
