@@ -173,6 +173,19 @@ def test_a_put_follows_the_jobs_of_a_commit_in_the_same_entry(follower):
     assert len({event.sequence for event in follower.events()}) == 2
 
 
+def test_the_entries_for_a_client_of_0_2_0_are_applied(follower):
+    """No node proposes them, but the tail of an old log may have them."""
+    jobs = [[id, keyed_job(id)] for id in "ab"]
+    claim = queue_call("_queue_take", [], 2, 10 * SECOND, 5, 7, False, "", True)
+    renew = queue_call("_queue_renew", "a", 7, 100 * SECOND)
+    fail = queue_call("_queue_change", "b", 7, {"state": "dead", "error": "no"}, 0, 0)
+    put = queue_call("_queue_put", jobs, 0, 0, 0)
+    follower.apply([first_entry(True), (1, [put]), (2, [claim]), (3, [renew, fail])], 3)
+    a, b = follower.replica.db["jobs"].get_many(["a", "b"])
+    assert (a["state"], (a["due"] - THEN) // SECOND) == ("held", 103)
+    assert (b["state"], b["error"]) == ("dead", "no")
+
+
 def test_a_reader_at_a_later_time_does_not_change_the_rules(follower):
     settings = queue_call("put", SETTINGS, {"state": "settings", "lease": 5}, ttl=100)
     seconds, calls = first_entry(False)

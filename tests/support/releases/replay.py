@@ -152,6 +152,8 @@ def comparable_results(call: dict, new: Any, old: Any) -> list:
     if method == "_config":
         names = old.keys() - {"data_dir", "cluster"}
         new, old = ({name: each.get(name) for name in names} for each in (new, old))
+    if method == "_cluster" and isinstance(old, list):  # members, which are sent as dicts
+        new = [{name: ours[name] for name in each} for ours, each in zip(new, old, strict=True)]
     new = known_fields(new, old)
     if method == "indexes":
         return [[masked(index, "memory") for index in each] for each in (new, old)]
