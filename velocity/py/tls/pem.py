@@ -71,7 +71,7 @@ def _certificate(text: bytes) -> Certificate | None:
         serial = Serial(_name(found.issuer), found.serial_number)
         validity = found.not_valid_before_utc, found.not_valid_after_utc
         return Certificate(text.decode(), serial, _name(found.subject), *validity)
-    except ValueError, x509.InvalidVersion:
+    except ValueError, x509.InvalidVersion, UserWarning:  # under -W error, for serial number 0
         return None
 
 
