@@ -4,7 +4,6 @@ It renews the leases that a child cannot renew, settles the jobs of the children
 and holds the suspects until their turns.
 """
 
-import queue
 import threading
 from collections import deque
 from contextlib import suppress
@@ -20,6 +19,7 @@ from velocity.py.api.queue.settlement import BATCH_MAX
 from velocity.py.api.queue.state import QueueState
 from velocity.py.api.queue.time_limits import NO_LIMIT, NOTICE, grant_overtime, move_deadline
 from velocity.py.config.values import QUEUE_LEASE
+from velocity.py.runtime.wakeup import Wakeup
 from velocity.py.supervisor.attempts import Attempt, Ending, Held, Progress, attempts_on
 from velocity.py.supervisor.child import Child
 from velocity.py.supervisor.recovery import give_back, recover, unrecorded_claims
@@ -49,7 +49,7 @@ class Keeper:
         self._in_overtime: set[Held] = set()
         self._refused: set[Held] = set()
         self._lock = threading.Lock()  # of the suspects
-        self._wakeup: queue.SimpleQueue[None] = queue.SimpleQueue()
+        self._wakeup = Wakeup()
         self._holds_suspects = True
         self._is_closed = False
         self._thread = threading.Thread(target=self._run, name="velocity-keeper", daemon=True)
@@ -69,12 +69,11 @@ class Keeper:
 
     def recover(self, ending: Ending) -> None:
         self._endings.append(ending)
-        self._wakeup.put(None)
+        self._wakeup.set()
 
     def add_suspect(self, job: Held) -> None:
         self._arriving.append(job)
-        if self._wakeup.empty():
-            self._wakeup.put(None)
+        self._wakeup.set()
 
     def next_suspect(self) -> Held | None:
         with self._lock:
@@ -85,20 +84,19 @@ class Keeper:
     def release_suspects(self) -> None:
         """Leave the present and the future suspects to other workers."""
         self._holds_suspects = False
-        self._wakeup.put(None)
+        self._wakeup.set()
 
     def close(self) -> None:
         """Make a last attempt to settle what is left. Unlike the other methods, this waits."""
         self._holds_suspects = False
         self._is_closed = True
-        self._wakeup.put(None)
+        self._wakeup.set()
         self._thread.join(CLOSE_TIMEOUT)
 
     def _run(self) -> None:
         is_last = False
         while not is_last:
-            with suppress(queue.Empty):
-                self._wakeup.get(timeout=INTERVAL)
+            self._wakeup.wait(INTERVAL)
             is_last = self._is_closed
             try:
                 self._keep_running_jobs()

@@ -6,7 +6,6 @@ killed, and no other job starts. Otherwise the attempt ends at once, and the han
 
 from __future__ import annotations
 
-import queue
 from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING
@@ -19,6 +18,7 @@ from velocity.py.api.queue.slots import Slots
 from velocity.py.api.queue.strays import Strays
 from velocity.py.api.queue.supervision import Supervision
 from velocity.py.api.queue.time_limits import NOTICE, grant_overtime
+from velocity.py.runtime.wakeup import Wakeup
 
 if TYPE_CHECKING:
     from velocity.py.api.queue.job import Job
@@ -35,14 +35,13 @@ class Watchdog:
         self._strays = strays
         self._supervision = supervision
         self._in_overtime: set[Job] = set()
-        self._wakeup: queue.SimpleQueue[None] = queue.SimpleQueue()
+        self._wakeup = Wakeup()
         self._is_stopped = False
 
     def adapt_to(self, job: Job) -> None:
         """Check often enough for the time limit of a job."""
         self.time_limit = job._time_limit
-        if self._wakeup.empty():
-            self._wakeup.put(None)
+        self._wakeup.set()
 
     def run(self, on_lost: Callable[[list[Job]], None]) -> None:
         """Check the running jobs until `stop`, and pass those that are lost to `on_lost`."""
@@ -58,12 +57,11 @@ class Watchdog:
             sleep = max(self._prepare_deadlines(running), SLEEP_MIN)
             if (scoreboard := self._supervision.scoreboard) is not None:
                 scoreboard.heartbeat(sleep)
-            with suppress(queue.Empty):
-                self._wakeup.get(timeout=sleep)
+            self._wakeup.wait(sleep)
 
     def stop(self) -> None:
         self._is_stopped = True
-        self._wakeup.put(None)
+        self._wakeup.set()
 
     def end_late_attempt(self, job: Job) -> None:
         """Settle a job that has exceeded its time limit."""

@@ -9,7 +9,6 @@ from __future__ import annotations
 import inspect
 import math
 import os
-import queue as standard  # gevent may replace its classes after this import
 import sys
 import threading
 import time
@@ -46,6 +45,7 @@ from velocity.py.api.queue.supervision import Supervision
 from velocity.py.api.queue.timer import Timer
 from velocity.py.api.queue.watchdog import Watchdog
 from velocity.py.runtime.stop_signals import on_stop_signals
+from velocity.py.runtime.wakeup import Wakeup
 
 if TYPE_CHECKING:
     from velocity.py.api.queue.queue import Queue
@@ -284,8 +284,7 @@ class ThreadWorker(Worker):
         if is_async(self._handler) or (self._stop is not None and is_async(self._stop.wait)):
             raise QueryError(_NEEDS_AIO)
         self._pid = os.getpid()
-        # Unlike `Event.set`, its `put` is safe in a signal handler.
-        self._wakeup: standard.SimpleQueue[None] = standard.SimpleQueue()
+        self._wakeup = Wakeup()
         self._limits, self._stopped = Limits(), threading.Event()
         self._threads: list[threading.Thread] = []
         self._busy: set[threading.Thread] = set()  # with one job, so the end does not wait for them
@@ -294,8 +293,7 @@ class ThreadWorker(Worker):
         with self._managing(signals):
             try:
                 for seconds in self._sleeps():
-                    with suppress(standard.Empty):
-                        self._wakeup.get(timeout=seconds)
+                    self._wakeup.wait(seconds)
             except BaseException as error:
                 self._is_graceful = is_stop_request(error)
                 raise
@@ -316,8 +314,7 @@ class ThreadWorker(Worker):
         self._wake()
 
     def _wake(self) -> None:
-        if self._wakeup.empty():
-            self._wakeup.put(None)
+        self._wakeup.set()
 
     def _start_runner(self) -> None:
         self._threads.append(_start_thread("velocity-worker", self._run_steps))

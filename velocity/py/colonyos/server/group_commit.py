@@ -10,7 +10,7 @@ import threading
 from collections import deque
 from collections.abc import Callable
 from functools import partial
-from queue import Empty, SimpleQueue
+from queue import SimpleQueue
 from time import monotonic
 from typing import Any
 
@@ -18,6 +18,7 @@ from velocity._core.engine import Engine, sync_progress, wait_synced
 from velocity._core.errors import StorageError
 from velocity.py.colonyos.server.results import Revocable
 from velocity.py.colonyos.server.thread_pool import Done, outcome_of
+from velocity.py.runtime.wakeup import Wakeup
 
 # Seconds.
 DELAY_MAX = 0.002  # of a sync, while each pass of the event loop adds outcomes to it
@@ -33,7 +34,8 @@ class GroupCommit:
         self._engine = engine
         self._loop = asyncio.get_running_loop()
         self._calls: SimpleQueue[Callable[[], object] | None] = SimpleQueue()  # for the thread
-        self._synced: SimpleQueue[Exception | None] = SimpleQueue()  # the outcome of each sync
+        self._synced = Wakeup()
+        self._error: Exception | None = None  # of the last sync
         self._thread = threading.Thread(target=self._work, name="velocity-colonyos-sync")
         self._held: deque[tuple[int, Done, Any]] = deque()  # each with the write that it awaits
         self._is_syncing = False
@@ -62,22 +64,22 @@ class GroupCommit:
             self._loop.call_soon(self._begin, len(self._held), deadline)
             return
         self._calls.put(self._sync)
-        try:
-            error = self._synced.get(timeout=WAIT_MAX)
-        except Empty:
-            self._calls.put(self._report_late)
+        if self._synced.wait(WAIT_MAX):
+            self._release(self._error)
         else:
-            self._release(error)
+            self._calls.put(self._report_late)
 
     def _work(self) -> None:
         while (call := self._calls.get()) is not None:
             call()
 
     def _sync(self) -> None:
-        self._synced.put(outcome_of(partial(wait_synced, self._engine)))
+        self._error = outcome_of(partial(wait_synced, self._engine))
+        self._synced.set()
 
     def _report_late(self) -> None:
-        self._loop.call_soon_threadsafe(self._release, self._synced.get())
+        self._synced.wait(0)  # resets it for the next sync
+        self._loop.call_soon_threadsafe(self._release, self._error)
 
     def _release(self, error: Exception | None) -> None:
         self.has_failed |= isinstance(error, StorageError)

@@ -8,7 +8,6 @@ So the thread also kills an overdue command that needs one, if replication has s
 """
 
 import os
-import queue
 import threading
 import time
 from contextlib import suppress
@@ -26,6 +25,7 @@ from velocity.py.mongodb.client import errors
 from velocity.py.mongodb.client.commands import Commands, Running
 from velocity.py.mongodb.client.url import Url
 from velocity.py.mongodb.layout import Stored
+from velocity.py.runtime.wakeup import Wakeup
 
 Client = pymongo.MongoClient[Stored]
 
@@ -54,7 +54,7 @@ class Driver:
         self._timeout, self._commands, self._pin = timeout, commands, _Pin()
         self._pid = os.getpid()
         self._closing = threading.Lock()  # acquired once
-        self._stop: queue.SimpleQueue[None] = queue.SimpleQueue()
+        self._stop = Wakeup()
         self.client = self._new_client(url)
         self.database = self.client.get_default_database(
             codec_options=CodecOptions(), write_concern=MAJORITY
@@ -94,22 +94,18 @@ class Driver:
     def close(self) -> None:
         """Close the client, unless it belongs to the parent process."""
         if self._pid == os.getpid() and self._closing.acquire(blocking=False):
-            self._stop.put(None)
+            self._stop.set()
             with suppress(PyMongoError), pymongo.timeout(CLOSE_TIMEOUT):
                 self.client.close()
 
     def close_later(self) -> None:
         """Like `close`, but safe in a finalizer, which may run while the driver holds a lock."""
         if self._pid == os.getpid():
-            self._stop.put(None)
+            self._stop.set()
 
     def _supervise(self) -> None:
-        while True:
-            try:
-                self._stop.get(timeout=min(self._timeout / 2, threading.TIMEOUT_MAX))
-                break
-            except queue.Empty:
-                self._kill_stalled()
+        while not self._stop.wait(self._timeout / 2):
+            self._kill_stalled()
         self.close()
 
     def _kill_stalled(self) -> None:

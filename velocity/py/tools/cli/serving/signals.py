@@ -2,10 +2,10 @@
 
 import signal
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
-from queue import Empty, SimpleQueue
+from contextlib import contextmanager
 
 from velocity.py.runtime.stop_signals import handler_of, restore_handler, terminate_on_next_request
+from velocity.py.runtime.wakeup import Wakeup
 
 
 class Signals:
@@ -15,7 +15,7 @@ class Signals:
         self.shutdown = False
         self._must_reload = False
         self._exits = False
-        self._wakeup: SimpleQueue[None] = SimpleQueue()  # an Event could deadlock a handler
+        self._wakeup = Wakeup()
 
     def wait_for_shutdown(self, timeout: float, reload: Callable[[], None]) -> bool:
         """Return whether a shutdown signal has arrived, or arrives within `timeout` seconds.
@@ -23,8 +23,7 @@ class Signals:
         Calls `reload` if SIGHUP has arrived.
         """
         if not self.shutdown:
-            with suppress(Empty):
-                self._wakeup.get(timeout=timeout)
+            self._wakeup.wait(timeout)
         if self._must_reload and not self.shutdown:
             self._must_reload = False
             reload()
@@ -45,7 +44,7 @@ class Signals:
         else:
             terminate_on_next_request(number)
             self.shutdown = True
-            self._wakeup.put(None)
+            self._wakeup.set()
             if self._exits:
                 raise SystemExit(0)
 
