@@ -25,7 +25,7 @@ def init_certs(directory, *arguments):
 
 
 def strictly_verified(directory, name, ca=None):
-    """Return the certificate as a client sees it with the default checks of Python 3.13."""
+    """Return the certificate as a client sees it with the default checks of `ssl`."""
     tls = Authority(directory).tls(name)
     context = ssl.create_default_context(cafile=ca or tls.ca)
     context.verify_flags |= ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN

@@ -234,6 +234,13 @@ def test_wide_encodings_require_the_option(encoding, load, stored):
     assert list(stored("c").values()) == DOCUMENTS
 
 
+def test_a_wide_encoding_without_a_byte_order_mark_names_the_byte_order(load):
+    code, _, err = load(
+        json.dumps(DOCUMENTS).encode("utf-16-le"), "-c", "c", "--encoding", "utf-16"
+    )
+    assert code == 2 and "--encoding utf-16-le" in err
+
+
 UNREADABLE = {
     "words": (
         b"id name\n1 Jo\n",

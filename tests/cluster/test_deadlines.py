@@ -361,6 +361,8 @@ def test_deadline_follows_the_clock_of_the_leader(time):
     for remaining, deadline in [(2, time + 2 * 10**9), (-1, time - 10**9), (1e300, NO_DEADLINE)]:
         stamped = unpack(with_time(pack(batch), time, remaining))
         assert stamped == batch._replace(time=time, deadline=deadline)
+    old = batch._replace(version=2, fences=0)
+    assert unpack(with_time(stored(old), time, -1)) == old._replace(time=time)
 
 
 def is_applied(path, batch):

@@ -97,7 +97,7 @@ def enter(browser, field, text):
 
 @pytest.mark.slow
 def test_values_are_exact(browser, url):
-    browser.open(f"{url}#values")  # the form of links in earlier releases
+    browser.open(f"{url}#/data?collection=values")
     browser.until_text(IDS, str(BIG))
     texts, types = ([each[at] for each in VALUES.values()] for at in (1, 2))
     assert browser.texts(".grid thead th") == ["_id", *VALUES]
@@ -422,5 +422,5 @@ def test_a_cluster_through_a_failover(browser, tmp_path):
             browser.until_text(".tiles", "2 of 3")
             browser.until_text("#health", "with warnings")
             browser.until("document.querySelector('.chart .restart') !== null")
-            browser.open(f"{url}#users")
+            browser.open(f"{url}#/data?collection=users")
             browser.until_text(".grid td", str(BIG))

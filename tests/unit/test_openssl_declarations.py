@@ -15,13 +15,13 @@ HEADERS = """
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
-_Static_assert(OPENSSL_VERSION_MAJOR >= 3, "");
+static_assert(OPENSSL_VERSION_MAJOR >= 3, "");
 """
 COMPARISON = """
 #include "serve/transport/openssl.h"
 #define REDECLARE(result, name, ...) result name(__VA_ARGS__);
-#define EXISTS(result, name, ...) _Static_assert(sizeof &name, #name);
-#define EQUAL(name, value) _Static_assert(name == value, #name);
+#define EXISTS(result, name, ...) static_assert(sizeof &name, #name);
+#define EQUAL(name, value) static_assert(name == value, #name);
 OPENSSL_FUNCTIONS(EXISTS)
 OPENSSL_FUNCTIONS(REDECLARE)
 OPENSSL_CONSTANTS(EQUAL)

@@ -101,7 +101,6 @@ def test_core_does_not_import_the_python_layer():
 
 def test_no_import_is_for_its_side_effect():
     """A lazy import whose name is never used does not run. One in a `try` block is never lazy."""
-    kept_for_pickles = {"NodeFailedError"}
 
     def complaints(path):
         lines = path.read_text(encoding="utf-8").splitlines()
@@ -110,7 +109,6 @@ def test_no_import_is_for_its_side_effect():
             for node in tree(path).body
             if isinstance(node, (ast.Import, ast.ImportFrom))
             and "F401" in "".join(lines[node.lineno - 1 : node.end_lineno])
-            and {alias.name for alias in node.names} != kept_for_pickles
         ]
 
     assert_tidy(PYTHON, complaints)

@@ -20,6 +20,7 @@ _MOVED = {
     "backends.storage.primitives.CatalogEntry": "external.primitives",
     "backends.storage.primitives.Change": "external.primitives",
     "backends.storage.primitives.Record": "external.primitives",
+    "cluster.node.node.NodeFailedError": "cluster.node.status",
     "copying.copy.copy": "tools.copying.copy",
     "storage.primitives.CatalogEntry": "external.primitives",
     "storage.primitives.Change": "external.primitives",

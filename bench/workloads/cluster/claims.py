@@ -12,7 +12,6 @@ from typing import Any
 
 from bench.against import library_of
 from bench.harness.command import (
-    ROOT,
     add_rounds,
     add_seconds,
     parser_for,
@@ -55,10 +54,8 @@ class Queue:
             claims = [(id, name) for name, each in processes.items() for id in each.receive()[1:]]
             rate = len(claims) / (time.perf_counter() - start)
             error = self._error_in(jobs, claims)
-        if error and self._nodes.library == ROOT:
+        if error:
             raise WrongAnswerError(f"claims: {error}")
-        if error:  # release 0.1.0 breaks ties differently on each node
-            progress(f"cluster: wrong result in {self._nodes.library}: {error}")
         return rate
 
     def _error_in(self, jobs: Any, claims: list[tuple[str, str]]) -> str | None:

@@ -28,7 +28,7 @@ from bench.workloads.cluster.nodes import (
 from bench.workloads.cluster.scheduler_load import BATCH, BODY, PLAIN, QUEUE, TASKS, THREADS
 
 PARTS = ("jobs", "queue", "reads", "write")
-RELEASES = {"0.2.0": "e8932e9"}
+RELEASES = {"0.4.0": "3fe6edc2"}
 WORKERS = 3 * THREADS
 
 
@@ -197,7 +197,7 @@ def scheduler_tables(results: Results) -> str:
 def add_baseline(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--baseline",
-        default="0.2.0",
+        default="0.4.0",
         help="the version whose workers `queue.work` is compared with: a commit, or a directory "
         "with a built package `velocity` (default: release %(default)s)",
     )

@@ -2,7 +2,7 @@
 
 Usage: load_client.py NAME TLS_FILES_AS_JSON ADDRESS...
 
-It also runs under release 0.1.0, so it imports nothing from the tests. Each write has a unique
+It also runs under the previous release, so it imports nothing from the tests. Each write has a unique
 token. For each line on stdin, it prints a line once every thread has made progress. At the end of
 stdin it prints its records as JSON.
 """
@@ -27,7 +27,7 @@ def put(db, token, number):
 
 
 def claim(db, token, number):
-    """Ranks are unique, because ties make replicas of 0.1.0 diverge."""
+    """Ranks are unique."""
     db["claim"].put(token, {"state": "waiting", "rank": token, "by": []})
     update = {"$set": {"state": "running"}, "$push": {"by": token}}
     job = db["claim"].find_one_and_update({"state": "waiting"}, update, sort="rank")
@@ -89,7 +89,7 @@ class Client:
             self.acknowledged[kind].append(token)
 
     def watch(self, address):
-        """Stay on one node, because the nodes of 0.1.0 have different sequence numbers."""
+        """Stay on one node."""
         streams, last = self.streams[address], None
         while not self.ended.wait(PAUSE):
             try:

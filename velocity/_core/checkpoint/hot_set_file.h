@@ -3,7 +3,7 @@
  * The file is a sequence of blocks, each with its own checksum. Both directions therefore need
  * constant memory, whatever the size of the cache.
  *
- * Nothing depends on the file: verify, backups and repair ignore it, as do earlier releases.
+ * Nothing depends on the file: verify, backups and repair ignore it.
  *
  * Threads: a reader or a writer belongs to one thread.
  */

@@ -4,7 +4,6 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from velocity._core.errors import ConfigError
-from velocity.py.wire.handshake import FEATURES
 
 
 class ServerInfo(NamedTuple):
@@ -30,7 +29,7 @@ class ServerInfo(NamedTuple):
 
 def server_info_of(welcome: Mapping[str, Any], address: str) -> ServerInfo:
     """Parse the result of `read_welcome`. Raises ConfigError if the server's release is too old."""
-    if not all(each in welcome.get("features", ()) for each in FEATURES):
+    if "snapshots" not in welcome.get("features", ()):  # every server lists it from 0.4.0 on
         raise ConfigError(
             f"{address}: the server runs a release before 0.4.0, which is not supported",
             code="upgrade_required",

@@ -1,7 +1,4 @@
-"""Carries NonNativeOperations in a call, as a field with the names of their collections.
-
-Earlier releases ignore that field, and receive ordinary operations.
-"""
+"""Carries NonNativeOperations in a call, as a field with the names of their collections."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any

@@ -6,6 +6,7 @@ It verifies nothing. Its input is a configured file, or a chain that OpenSSL has
 from __future__ import annotations
 
 import re
+import warnings
 from datetime import datetime
 from functools import lru_cache
 from importlib.util import find_spec
@@ -67,11 +68,13 @@ def _certificate(text: bytes) -> Certificate | None:
     from cryptography import x509
 
     try:
-        found = x509.load_pem_x509_certificate(text)
-        serial = Serial(_name(found.issuer), found.serial_number)
+        with warnings.catch_warnings():  # several public roots have the serial number 0
+            warnings.filterwarnings("ignore", "Parsed a .*serial number")
+            found = x509.load_pem_x509_certificate(text)
+            serial = Serial(_name(found.issuer), found.serial_number)
         validity = found.not_valid_before_utc, found.not_valid_after_utc
         return Certificate(text.decode(), serial, _name(found.subject), *validity)
-    except ValueError, x509.InvalidVersion, UserWarning:  # under -W error, for serial number 0
+    except ValueError, x509.InvalidVersion:
         return None
 
 

@@ -2,7 +2,7 @@
 
 Usage: client.py OPTIONS_AS_JSON, with the attributes of Client.
 
-It also runs under release 0.2.0, so it imports nothing from the tests. It may be killed, so it
+It also runs under the previous release, so it imports nothing from the tests. It may be killed, so it
 appends each event to the journal at once. The first line on stdin stops the producers, and the end
 of stdin the rest.
 """

@@ -11,6 +11,7 @@ import random
 import shutil
 import threading
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from velocity._core.engine import take_unpaid_delay
@@ -21,6 +22,7 @@ from velocity._core.errors import (
 )
 from velocity._core.loggers import logger
 from velocity._core.waiting import Wait, steady_clock
+from velocity.py import moved_object
 from velocity.py.cluster.node.administration import NodeAdministration
 from velocity.py.cluster.node.clock import ClusterClock
 from velocity.py.cluster.node.identity import Identity
@@ -33,7 +35,6 @@ from velocity.py.cluster.node.proposals import ProposalQueue
 from velocity.py.cluster.node.readers import ReadQueue
 from velocity.py.cluster.node.retention import LogRetention
 from velocity.py.cluster.node.space import ClusterSpace
-from velocity.py.cluster.node.status import NodeFailedError  # noqa: F401  (pickles name it here)
 from velocity.py.cluster.node.transport import Grants, Transport
 from velocity.py.cluster.raft.consensus import Consensus
 from velocity.py.cluster.raft.entries import CallBatch, unpack, with_time
@@ -50,6 +51,8 @@ from velocity.py.values.clock import commit_time
 
 TIMEOUT_CHECK_INTERVAL = 0.05  # seconds between two checks for expired calls
 CLOCK_INTERVAL = 0.25  # seconds between two updates of the cluster's time
+
+__getattr__ = partial(moved_object, __name__)
 
 
 class Node(NodePeering, NodeAdministration):

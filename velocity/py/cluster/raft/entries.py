@@ -74,7 +74,9 @@ def unpack(data: bytes) -> CallBatch:
 
 def with_time(data: bytes, time: int, remaining: float = math.inf) -> bytes:
     """Return an encoded batch with another timestamp, and a deadline `remaining` seconds later."""
-    deadline = min(time + int(min(remaining * 1e9, NO_DEADLINE)), NO_DEADLINE)
-    stamp = _TIME.pack(time) + data[_HEAD.size : _LIMITS_AT] + _TIME.pack(deadline)
+    stamp = _TIME.pack(time)
+    if FENCES.is_in(_version_of(data)):  # a node of 0.4.0 proposes at the version of its replica
+        deadline = min(time + int(min(remaining * 1e9, NO_DEADLINE)), NO_DEADLINE)
+        stamp += data[_HEAD.size : _LIMITS_AT] + _TIME.pack(deadline)
     start = _HEAD.size - _TIME.size
     return b"".join((data[:start], stamp, data[start + len(stamp) :]))

@@ -130,6 +130,11 @@ def _undecodable(encoding: str | None, chunk: str) -> CorruptInputError:
             "the file is neither UTF-8 text nor a supported binary format. If it is text, specify "
             f"its encoding, such as {option('encoding', 'utf-16')}"
         )
+    if encoding and codecs.lookup(encoding).name in ("utf-16", "utf-32"):
+        return CorruptInputError(
+            f"the file is not valid {encoding.upper()}. If it has no byte order mark, specify the "
+            f"byte order, such as {option('encoding', f'{encoding}-le')}"
+        )
     return CorruptInputError(
         f"the file is not valid {(encoding or 'utf-8').upper()}. Specify its encoding, such as "
         f"{option('encoding', 'windows-1252')} for CSV from Excel in Western Europe or the Americas"

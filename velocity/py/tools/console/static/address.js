@@ -1,20 +1,8 @@
-// The state in the URL: #/VIEW?NAME=VALUE&... A fragment without the slash is a collection's name.
-
-function decoded(text) {
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    return text;  // it has a stray percent sign
-  }
-}
+// The state in the URL: #/VIEW?NAME=VALUE&...
 
 /** Returns the `view` and the `parameters` in the address bar. */
 export function current() {
-  const fragment = location.hash.slice(1);
-  if (fragment && !fragment.startsWith("/")) {
-    return {view: "data", parameters: {collection: decoded(fragment)}};
-  }
-  const [, view, query] = /^\/?([^?]*)\??(.*)$/s.exec(fragment);
+  const [, view, query] = /^\/?([^?]*)\??(.*)$/s.exec(location.hash.slice(1));
   return {view, parameters: Object.fromEntries(new URLSearchParams(query))};
 }
 
