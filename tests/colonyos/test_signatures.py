@@ -6,6 +6,7 @@ omitted). An indented line continues the previous line.
 
 import inspect
 import re
+from annotationlib import Format
 
 import pytest
 
@@ -289,7 +290,7 @@ def signature(source):
     """Return the parameters and the return type, which is "None" if omitted."""
     names = {}
     parameters, _, returns = source.partition(" -> ")
-    exec(f"from __future__ import annotations\ndef stated{parameters}: ...", names)
+    exec(f"def stated{parameters}: ...", names)
     stated = inspect.signature(names["stated"]).parameters.values()
     return [plain(each) for each in stated], returns or "None"
 
@@ -299,7 +300,7 @@ def plain(parameter):
 
 
 def found(method):
-    signature = inspect.signature(method)
+    signature = inspect.signature(method, annotation_format=Format.STRING)
     without_self = list(signature.parameters.values())[0 if inspect.ismethod(method) else 1 :]
     return [plain(each) for each in without_self], signature.return_annotation
 

@@ -16,6 +16,7 @@ from support.django_site import HOUR, set_up, settings_for, url_of, using
 
 set_up()
 
+from django.conf import settings
 from django.core.cache import cache
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management import CommandError, call_command
@@ -286,6 +287,12 @@ def test_bad_options_are_rejected(options, message):
     with override_settings(TASKS={"default": config}):
         with pytest.raises(ImproperlyConfigured, match=message):
             task_backends["default"]
+
+
+def test_the_backport_is_rejected(url, monkeypatch):
+    monkeypatch.setattr(settings, "INSTALLED_APPS", [*settings.INSTALLED_APPS, "django_tasks"])
+    with pytest.raises(ImproperlyConfigured, match="Import from django.tasks"):
+        TaskBackend("default", {"OPTIONS": {"url": url}})
 
 
 def test_a_forked_child_uses_the_inherited_backends(url):

@@ -31,6 +31,7 @@ OPENSSL_CONSTANTS(EQUAL)
 def compile_errors(source):
     command = [
         *shlex.split(os.environ.get("CC", "cc")),
+        "-std=gnu23",
         "-w",
         "-fsyntax-only",
         "-I",

@@ -171,14 +171,15 @@ def test_annotations_are_resolved_when_the_collection_is_opened(db):
     @dataclass
     class Node:
         next: Optional[Node] = None  # noqa: UP045
+        quoted: "Node | None" = None  # noqa: UP037
 
     @dataclass
     class Lost:
-        next: Node | None = None
+        next: "Node | None" = None  # noqa: UP037
 
     nodes = db.collection("c", type=Node)
-    nodes["a"] = Node(Node())
-    assert nodes["a"] == Node(Node())
+    nodes["a"] = Node(Node(), Node())
+    assert nodes["a"] == Node(Node(), Node())
     with pytest.raises(
         SchemaError, match="cannot resolve the type annotations of Lost: name 'Node' is not defined"
     ):

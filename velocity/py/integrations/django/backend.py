@@ -4,6 +4,8 @@ import os
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
+from django.conf import settings
+from django.core.exceptions import ImproperlyConfigured
 from django.tasks import exceptions, signals
 from django.tasks.backends.base import BaseTaskBackend
 
@@ -24,13 +26,19 @@ class TaskBackend(BaseTaskBackend):  # type: ignore[misc]
     `max_attempts` and `keep` of `VelocityDB.queue`. The database is opened on first use.
 
     Raises:
-        ImproperlyConfigured: `url` is missing, or an option is unknown.
+        ImproperlyConfigured: `url` is missing, an option is unknown, or the backport
+            `django_tasks` is an installed app.
     """
 
     supports_async_task = supports_defer = supports_get_result = supports_priority = True
 
     def __init__(self, alias: str, params: Mapping[str, Any]) -> None:
         super().__init__(alias, params)
+        if "django_tasks" in settings.INSTALLED_APPS:  # the receivers of its signals would not run
+            raise ImproperlyConfigured(
+                "the backport django_tasks is not supported. Import from django.tasks, and remove "
+                "django_tasks from INSTALLED_APPS"
+            )
         setting = f"TASKS[{alias!r}]['OPTIONS']"
         check_options(setting, self.options, list(DEFAULTS))
         options = DEFAULTS | dict(self.options)
