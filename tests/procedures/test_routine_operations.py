@@ -27,7 +27,7 @@ def test_no_job_is_lost_or_repeated_and_the_replicas_end_equal(tmp_path):
             users = retried(lambda: db.create_collection("users", consistency="strong"))
             for start in range(0, COUNT, BATCH):
                 users.put_many({f"u{n}": {"n": n} for n in range(start, start + BATCH)})
-        options = {"seed": 1, "rate": 10, "lease": 10, "upgraded": True, "holds": False}
+        options = {"seed": 1, "rate": 10, "lease": 10, "holds": False}
         with Traffic(nodes, **options) as traffic:
             traffic.start()
             traffic.start()

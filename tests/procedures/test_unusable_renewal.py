@@ -43,6 +43,8 @@ def test_a_restarted_node_rejoins_peers_that_have_rejected_renewals(tmp_path):
         nodes.start("n3")
         with nodes.connect("n3") as db:
             retried(lambda: db.create_collection("c", consistency="strong").put("a", {}))
+            # Open connections outlast a revocation, so n3 could go on leading n1.
+            retried(lambda: db.cluster.transfer_leadership("n1"))
 
         # The list moves the links of n1 and n2 to the relay, and shuts n3 out.
         for name in "n1", "n2":
