@@ -4,6 +4,7 @@ import signal
 import subprocess
 import sys
 
+import psutil
 import pytest
 
 from support.processes.programs import Program
@@ -70,6 +71,15 @@ def test_sighup_is_applied_after_a_handler_has_outlasted_the_wait(tmp_path):
             eventually(lambda count=count: log.read_text().count("reloaded the grants") == count)
         server.terminate()
         assert server.wait(DEADLINE) == 0
+
+
+def test_a_killed_server_would_leave_no_process_behind(tmp_path):
+    """The resource tracker of `multiprocessing` would stay, and warn of a leaked semaphore."""
+    command = [sys.executable, "-m", "velocity", "serve", "-d", tmp_path / "data"]
+    with Program(command, stderr=subprocess.PIPE, text=True) as server:
+        assert "data is stored" in server.stderr.readline()
+        assert not psutil.Process(server.pid).children()
+        server.kill()
 
 
 # The command gets a signal, and then more of them while it cleans up.

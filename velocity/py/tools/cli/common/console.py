@@ -1,6 +1,7 @@
 """Messages on stderr, confirmations and the progress bar."""
 
 import sys
+import threading
 import time
 
 from tqdm import tqdm
@@ -12,9 +13,17 @@ from velocity.py.tools.formats.errors import InputError
 LINE_INTERVAL = 10.0  # seconds between progress lines, if there is no terminal
 
 
+class _Bar(tqdm):  # type: ignore[misc]
+    monitor_interval = 0  # do not start a monitor thread
+
+
+# The default lock is a named semaphore, for which `multiprocessing` starts a tracker process.
+_Bar.set_lock(threading.RLock())
+
+
 def print_notice(text: str) -> None:
     """Print on stderr, above the progress bar, without control characters or passwords of URLs."""
-    tqdm.write("\n".join(map(one_line, redacted(text).split("\n"))), file=sys.stderr)
+    _Bar.write("\n".join(map(one_line, redacted(text).split("\n"))), file=sys.stderr)
 
 
 def confirm(question: str, outcome: str) -> None:
@@ -30,8 +39,7 @@ class Progress:
     """A progress bar on stderr, if that is a terminal. It is erased if the command fails."""
 
     def __init__(self, label: str, total: int | None = None) -> None:
-        tqdm.monitor_interval = 0  # do not start a monitor thread
-        self._bar = tqdm(
+        self._bar = _Bar(
             desc=label,
             total=total,
             unit="",
