@@ -41,12 +41,12 @@ def applied(path, index, logged, read_first):
     with closing(
         Replica(str(path), {}, members, 1, lambda entry, given: replies.extend(given))
     ) as replica:
-        replica.apply(2, 1, CallBatch(1, 1, 1, time, setup), members)
+        replica.apply(2, 1, CallBatch(1, 1, 1, time, setup, version=1), members)
         assert not any(isinstance(reply, Failure) for reply in replies)
         if read_first:  # caches plans on this node only
             for sort in None, "-priority":
                 replica.db["jobs"].find_one(WAITING, sort)
-        replica.apply(3, 1, CallBatch(1, 2, 2, time, [logged]), members)
+        replica.apply(3, 1, CallBatch(1, 2, 2, time, [logged], version=1), members)
         assert not isinstance(replies[-1], Failure), replies[-1]
         return getattr(replies[-1], "id", replies[-1]), {
             job.id: (job.version, job.fields) for job in replica.db["jobs"].scan()

@@ -17,7 +17,6 @@ from velocity.py.cluster.node import retention
 from velocity.py.cluster.node.sender import Sender
 from velocity.py.cluster.raft import entries
 from velocity.py.cluster.raft.members import Members
-from velocity.py.cluster.raft.versions import VERSION
 from velocity.py.cluster.state.chunks import split_call
 from velocity.py.cluster.state.machine import DocumentStateMachine
 from velocity.py.cluster.state.outbox import Outbox
@@ -312,7 +311,7 @@ def test_own_writes_are_restored_after_their_collection_is_recreated(tmp_path):
         state.apply(
             index,
             1,
-            entries.pack(entries.CallBatch(1, index, index, time.time_ns(), [call], VERSION)),
+            entries.pack(entries.CallBatch(1, index, index, time.time_ns(), [call])),
             members,
         )
 

@@ -52,7 +52,7 @@ class Machine:
     def apply(self, *calls):
         self.index += 1
         batch = entries.CallBatch(1, self.index, self.index, time.time_ns(), list(calls))
-        data = entries.pack(batch._replace(version=VERSION))
+        data = entries.pack(batch)
         self.state.apply(self.index, 1, data, self.members)
         self.state.checksum()
 

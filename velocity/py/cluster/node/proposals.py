@@ -19,7 +19,6 @@ from velocity.py.cluster.node.pauses import Pauses
 from velocity.py.cluster.node.replies import ClientRequest, Replies
 from velocity.py.cluster.raft.consensus import Consensus
 from velocity.py.cluster.raft.entries import KEY_SIZE, CallBatch, pack
-from velocity.py.cluster.raft.versions import VERSION
 from velocity.py.cluster.state.operations import Pause
 from velocity.py.cluster.state.replica import Failure, Replica, Reply
 from velocity.py.wire.tickets import ticket_for
@@ -200,7 +199,7 @@ class ProposalQueue:
         payloads = [call.payload if call in live else EXPIRE for call in proposal.calls]
         floor, deadline = min(self._in_flight), min(call.deadline for call in live)
         batch = CallBatch(
-            self._session, number, floor, time.time_ns(), payloads, VERSION, fences=self._fences
+            self._session, number, floor, time.time_ns(), payloads, fences=self._fences
         )
         data = pack(batch)
         if consensus.propose(data, deadline):

@@ -36,7 +36,7 @@ class CallBatch(NamedTuple):
     floor: int
     time: int
     calls: Sequence[bytes]
-    version: int = 1  # the protocol version, which defines what the calls may be
+    version: int = VERSION  # the protocol version, which defines what the calls may be
     deadline: int = NO_DEADLINE  # the batch is skipped unless `time` is before it
     fences: int = 0  # likewise if its session has more fences (state/fences.py)
 

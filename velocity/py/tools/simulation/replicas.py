@@ -285,7 +285,7 @@ class ReplicaWorld:
 
     def _append(self, session: int, number: int, calls: list[bytes], is_late: bool = False) -> None:
         margin = self._random.choice([0, -SECOND] if is_late else [1, SECOND])
-        batch = CallBatch(session, number, number, self.now, calls, VERSION)
+        batch = CallBatch(session, number, number, self.now, calls)
         self.log.append(pack(batch._replace(deadline=self.now + margin)))
 
     def injects(self, fault: str) -> bool:
