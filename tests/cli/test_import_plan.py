@@ -14,7 +14,6 @@ import pytest
 import velocity
 from support.importing import imported, run
 
-UTC = UTC
 NATIVE = "--native-types"
 
 

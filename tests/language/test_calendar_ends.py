@@ -6,7 +6,6 @@ import pytest
 
 import velocity
 
-UTC = UTC
 FIRST, LAST = datetime(1, 1, 1, tzinfo=UTC), datetime(9999, 12, 31, tzinfo=UTC)
 DAY = timedelta(days=1)
 

@@ -18,7 +18,6 @@ for library in ("bson", "msgpack", "openpyxl", "pyarrow", "ruamel.yaml"):
     pytest.importorskip(library)
 
 FORMATS = ["json", "msgpack", "bson", "yaml", "sqlite", "xlsx", "parquet", "arrow"]
-UTC = UTC
 TEXTS = [
     "Oslo", "Åse Ø", "日本語 😀", "007", "1.0", "1e3", "-5", "+47 912", "1_000", "0x1F", "12:30",
     "NO", "yes", "n", "null", "~", "true", "2024-02-29", "2024-02-29T12:00:00Z", "=1+1", "'=1",

@@ -4,7 +4,6 @@ import math
 import random
 from datetime import UTC, datetime, timedelta, timezone
 
-UTC = UTC
 INTS = [0, 1, -1, 2, 3, 7, 112, -17, 40_000, 2**31, 2**53, 2**53 + 1, 2**62, 2**63 - 1, -(2**63)]
 FLOATS = [0.0, -0.0, 0.1, 1.0, -0.5, 2.5, 3.0, 2.0**53, 2.0**63, 1e300, 5e-324]
 SPECIAL = [math.nan, math.inf, -math.inf]

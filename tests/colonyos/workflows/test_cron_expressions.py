@@ -10,7 +10,6 @@ from hypothesis import strategies as st
 from velocity import QueryError, SchemaError
 from velocity.py.colonyos import ZERO_TIME, Cron
 
-UTC = UTC
 SECOND = timedelta(seconds=1)
 MONTHS = "jan feb mar apr may jun jul aug sep oct nov dec".split()
 DAYS = "sun mon tue wed thu fri sat".split()

@@ -14,7 +14,6 @@ from support.same import same
 from velocity import SchemaError, UniqueError
 
 NAN = float("nan")
-UTC = UTC
 VALUES = {
     "none": None,
     "true": True,

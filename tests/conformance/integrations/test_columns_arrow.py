@@ -9,7 +9,6 @@ import velocity
 
 pytest.importorskip("numpy")
 pyarrow = pytest.importorskip("pyarrow")
-UTC = UTC
 ANN = {
     "name": "Ånn", "age": 30, "height": 1.7, "ok": True, "born": datetime(1990, 5, 6, tzinfo=UTC),
     "raw": b"\x00\xff", "tags": ["a", "b"], "address": {"city": "Oslo", "zip": 150}, "n": 1,

@@ -9,7 +9,6 @@ from support.backends import engine_collection
 from velocity.py.embedded.queries import SMALL_COLLECTION
 
 numpy = pytest.importorskip("numpy")
-UTC = UTC
 # Values of one kind, and the dtype of their column.
 KINDS = {
     "small ints": ([1, -16, 111, 0], "int64"),

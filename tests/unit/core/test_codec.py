@@ -11,8 +11,6 @@ import pytest
 from support.same import same
 from velocity._core.codec import Codec, decode_time
 
-UTC = UTC
-
 
 @pytest.fixture
 def codec():

@@ -16,7 +16,6 @@ from velocity._core.errors import SchemaError
 STRING, INT, FLOAT, BOOL, TIME, BYTES, ARRAY, OBJECT = range(8)
 NAMES = ["STRING", "INT", "FLOAT", "BOOL", "TIME", "BYTES", "ARRAY", "OBJECT"]
 WHOLE, FILL, PART = range(3)
-UTC = UTC
 NOON = datetime(2026, 1, 31, 12, tzinfo=UTC)
 
 

@@ -13,7 +13,6 @@ from velocity._core.codec import Codec
 from velocity._core.document import order_key
 from velocity._core.errors import SchemaError
 
-UTC = UTC
 NAN = float("nan")
 
 ASCENDING = [
