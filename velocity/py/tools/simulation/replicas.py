@@ -10,6 +10,7 @@ import tempfile
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
+from types import SimpleNamespace
 from typing import Any
 from unittest.mock import patch
 
@@ -26,6 +27,7 @@ from velocity.py.cluster.state.operations import Pause
 from velocity.py.cluster.state.replica import Failure, Reply
 from velocity.py.cluster.state.steps import Progress
 from velocity.py.cluster.writes import contention
+from velocity.py.cluster.writes import steps as proposed_steps
 from velocity.py.tools.simulation.contents import compare, contents_of
 from velocity.py.tools.simulation.disks import InvariantViolation
 from velocity.py.tools.simulation.extremes import DEFAULTS
@@ -83,6 +85,8 @@ class ReplicaWorld:
             stack.callback(random.setstate, random.getstate())
             random.seed(self._seed)
             stack.enter_context(patch.object(contention, "steady_clock", lambda: self.now / SECOND))
+            timer = SimpleNamespace(sleep=self._sleep)
+            stack.enter_context(patch.object(proposed_steps, "time", timer))
             self._seed_queues(stack)
             stack.callback(self._close)
             for number, name in enumerate(self.members.voters):
@@ -249,6 +253,11 @@ class ReplicaWorld:
         yield
         if self._calling:
             self._set_clocks()
+
+    def _sleep(self, seconds: float) -> None:
+        """Let the cluster's time pass, so that the preparation of a suspended call times out."""
+        with self.outside_calls():
+            self.now += int(seconds * SECOND)
 
     def interleave(self) -> None:
         """Let other nodes act while a call waits, unless it has paused their proposals."""
