@@ -6,8 +6,8 @@
 # SECONDS  CPU time per target (default: 60), so that a busy machine does not shorten a run
 # TARGET   name of a file in tests/fuzz, without .c (default: all except canary)
 #
-# Environment: CLANG (clang-22), PYTHON (.venv/bin/python, which `decode` embeds), JOBS (1, the
-# number of concurrent targets), VELOCITY_TEST_SEED (random).
+# Environment: CLANG (clang-22), PYTHON (.venv/bin/python), JOBS (1, the number of concurrent
+# targets and compilers), VELOCITY_TEST_SEED (random).
 # The fuzzer must first find the deliberate bug in the canary target.
 # The seed corpus, tests/fuzz/corpus, is unpacked into build/fuzz/kept. New inputs are saved in
 # build/fuzz/corpus, and failing inputs in build/fuzz/found. See docs/internals/testing.md.
@@ -21,18 +21,8 @@ clang=${CLANG:-clang-22}
 python=${PYTHON:-.venv/bin/python}
 out=build/fuzz
 flags=(-std=gnu23 -g -O1 -DVEL_DEBUG -fno-omit-frame-pointer -Wall -Wextra -Wno-unused-parameter
-    -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all -Ivelocity/_core)
-core=(entropy files locks pages threads
-    base buffer xxh3 lz value value_check value_compare value_lookup value_merge value_key
-    value_order names record fileio descriptors faults mapped directory segment compressed manifest
-    run_manifest run_read backup_file path filter_build filter_match index_fields index_keys column
-    group sort rfc3339 schema frame fast_path mailbox poller spin plain_call value_inline write_codec
-    transaction_request queue_request limits merge_sort projection
-    query_call query_call_filter query_call_update edit_check edit_apply
-    cell key_table program evaluator operator_numbers operator_dates operator_containers
-    operator_reshape join pipeline pattern_compile pattern_search nested_column
-    decimal decimal_key decimal_text unknown_tags fence file_version lease random thread)
-codec=(pynames pycodec pydecimal pydecode pydict pyshape pytime)
+    -Wno-bitwise-instead-of-logical -fsanitize=fuzzer-no-link,address,undefined
+    -fno-sanitize-recover=all -Ivelocity/_core)
 
 if ! command -v "$clang" > /dev/null; then
     echo "fuzz: $clang not found. Install it (Debian: clang-22, libclang-rt-22-dev) or set CLANG" >&2
@@ -42,42 +32,14 @@ if [ ${#targets[@]} -eq 0 ]; then
     for file in tests/fuzz/*.c; do targets+=("$(basename "$file" .c)"); done
 fi
 
-# Prints the compiler or linker flags for the interpreter that `decode` embeds.
-python_flags() {
-    "$python" - "$1" <<'PYTHON'
-import sys
-import sysconfig
-
-name = sysconfig.get_config_var
-if sys.argv[1] == "compile":
-    print(f"-I{sysconfig.get_path('include')}")
-else:
-    lib = name("LIBDIR")
-    print(f"-L{lib} -Wl,-rpath,{lib} -lpython{name('LDVERSION')} {name('LIBS')}")
-PYTHON
-}
-
-source_of() {
-    find velocity/_core -name "$1.c"
-}
+# `decode` embeds an interpreter, and conda-forge has no libpython for 3.15.
+tools/install-conda.sh libpython python=3.14.8 libpython=3.14.8
+embedded=$PWD/build/libpython
+compiler=("$clang" "${flags[@]}" "-I$embedded/include/python3.14")
 
 build() {
-    local target=$1 name objects=() link=(-pthread -lm)
-    for name in "${core[@]}"; do objects+=("$out/core/$name.o"); done
-    if [ "$target" = decode ]; then
-        # shellcheck disable=SC2207
-        local compile=($(python_flags compile))
-        link+=($(python_flags link))
-        for name in "${codec[@]}"; do
-            "$clang" "${flags[@]}" "${compile[@]}" -c "$(source_of "$name")" \
-                -o "$out/core/$name.o"
-            objects+=("$out/core/$name.o")
-        done
-        flags+=("${compile[@]}")
-    fi
-    "$clang" "${flags[@]}" -c "tests/fuzz/$target.c" -o "$out/$target.o"
-    "$clang" -fsanitize=fuzzer,address,undefined "$out/$target.o" "${objects[@]}" "${link[@]}" \
-        -o "$out/$target"
+    "${compiler[@]}" -fsanitize=fuzzer "tests/fuzz/$1.c" "$out/core.a" -o "$out/$1" -pthread -lm \
+        -Wl,--as-needed "$embedded/lib/libpython3.14.so" "-Wl,-rpath,$embedded/lib"
 }
 
 # Runs target $2 for at most $1 seconds of CPU time. Other arguments are passed to libFuzzer.
@@ -95,10 +57,11 @@ run() {
         -seed="${VELOCITY_TEST_SEED:-0}" "$out/corpus/$target" "$corpus"
 }
 
-mkdir -p "$out/core"
-for name in "${core[@]}"; do
-    "$clang" "${flags[@]}" -c "$(source_of "$name")" -o "$out/core/$name.o"
-done
+# The linker takes from the archive what each target needs.
+rm -rf "$out"/{velocity,core.a}
+for layer in velocity/_core/{*,serve/*}/; do mkdir -p "$out/$layer"; done
+find velocity/_core -name '*.c' | xargs -P "${JOBS:-1}" -I {} "${compiler[@]}" -c {} -o "$out/{}.o"
+ar qcs "$out/core.a" "$out"/velocity/_core/{*,serve/*}/*.o
 
 build canary
 if bounded 60 canary -artifact_prefix="$out/" ||

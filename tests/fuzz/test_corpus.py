@@ -5,7 +5,6 @@ same bytes. The fuzz targets check more (tests/fuzz/*.c, `make fuzz`); this file
 tests, and under sanitizers in `make asan`.
 """
 
-import re
 import struct
 import tempfile
 import warnings
@@ -220,15 +219,6 @@ def test_every_target_is_replayed():
     harnesses = {path.stem for path in Path(__file__).parent.glob("*.c")} - {"canary"}
     assert {target.__name__ for target in [*TARGETS, *OF_DOCUMENTS]} == harnesses
     assert corpus_file.targets() == harnesses
-
-
-def test_sources_listed_in_the_fuzz_script_exist():
-    root = Path(__file__).parents[2]
-    named = re.findall(r"^(?:core|codec)=\(([^)]*)", (root / "tools" / "fuzz.sh").read_text(), re.M)
-    assert len(named) == 2
-    assert set(" ".join(named).split()) <= {
-        path.stem for path in root.glob("velocity/_core/*/**/*.c")
-    }
 
 
 def test_unpack_and_pack_round_trip(tmp_path, monkeypatch):
