@@ -243,7 +243,7 @@ static void read_collection(reader *r, const vel_manifest *m, manifest_collectio
     c->level = level ? *level : 0;
     get_string(r, &c->name, &c->name_size);
     get_string(r, &c->names, &c->names_size);
-    if (define_has_runs(c->names, c->names_size)) c->level &= (uint8_t)~LEVEL_HAS_RUNS;
+    if (define_has_runs(c->names, c->names_size)) c->level ^= LEVEL_HAS_RUNS;  /* it must be set */
     get_string(r, &c->metadata, &c->metadata_size);
     c->documents = get_u64(r);
     const char *why = r->status ? NULL : collection_check(m, c);
