@@ -4,7 +4,6 @@ import signal
 import subprocess
 import sys
 
-import psutil
 import pytest
 
 from support.processes.programs import Program
@@ -75,6 +74,7 @@ def test_sighup_is_applied_after_a_handler_has_outlasted_the_wait(tmp_path):
 
 def test_a_killed_server_would_leave_no_process_behind(tmp_path):
     """The resource tracker of `multiprocessing` would stay, and warn of a leaked semaphore."""
+    psutil = pytest.importorskip("psutil")
     command = [sys.executable, "-m", "velocity", "serve", "-d", tmp_path / "data"]
     with Program(command, stderr=subprocess.PIPE, text=True) as server:
         assert "data is stored" in server.stderr.readline()
