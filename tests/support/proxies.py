@@ -8,7 +8,6 @@ from collections.abc import Iterator, MappingView
 from functools import cache, partial
 
 import velocity
-from velocity._core.usage import forwarder
 from velocity.py.api.methods import METHODS
 from velocity.py.api.queue.listener import Listener
 
@@ -62,7 +61,6 @@ def without_proxies(handle):
 
 @cache
 def _forward(name):
-    @forwarder
     def method(proxy, /, *args, **kwargs):
         layer = proxy._layer
         return layer.call(proxy, name, [*map(layer.unwrap, args)], kwargs)
@@ -82,7 +80,6 @@ class Layer:
     def __init__(self):
         self.proxies = weakref.WeakValueDictionary()  # by the id of the target
 
-    @forwarder
     def call(self, proxy, name, args, kwargs):
         return self.wrap(getattr(proxy._target, name)(*args, **kwargs))
 

@@ -126,7 +126,6 @@ def test_one_function_calls_realloc():
 def test_python_layer_imports_only_allowed_core_modules():
     allowed = (
         "arguments",
-        "call_sites",
         "codec",
         "document",
         "engine",

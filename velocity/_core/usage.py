@@ -1,62 +1,58 @@
-"""Issues UsageWarning for calls that are valid, but probably do not do what was intended.
+"""The checks that reject a call which is recognizably a mistake, and the remaining warnings.
 
-Only a direct call by the application, or a call of a client, warns. The library makes the same
-calls for servers and for the Raft log, where a filter that turns warnings into errors must have no
-effect.
+A call is checked where the application makes it. The library repeats calls for clients and for the
+Raft log, which may come from a release that accepted them, so it makes those through `unchecked`.
 """
 
-import sys
+import contextlib
+import os
 import warnings
 from collections.abc import Callable, Mapping
-from contextlib import suppress
-from types import CodeType, FrameType
+from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.arguments import has_id_order, is_absent
 from velocity._core.errors import UsageWarning, VelocityError
 
-_FORWARDERS: set[CodeType] = set()
+_LIBRARY_FILES = (os.path.dirname(os.path.dirname(__file__)) + os.sep, contextlib.__file__)
+
+_is_checked = ContextVar("is_checked", default=True)
+is_checked = _is_checked.get
 
 
-def forwarder[F: Callable[..., Any]](function: F) -> F:
-    """Mark a function of the library whose calls count as those of its own caller."""
-    _FORWARDERS.add(function.__code__)
-    return function
+def unchecked[**P, T](call: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    """Make a call that is not the application's, so that no usage check rejects it."""
+    token = _is_checked.set(False)
+    try:
+        return call(*args, **kwargs)
+    finally:
+        _is_checked.reset(token)
 
 
-def caller_level() -> int:
-    """Return the stack level of the application's call, or 0 if the library has made the call."""
-    frame: FrameType | None = sys._getframe()
-    level = 0
-    while frame is not None and (frame.f_globals is globals() or frame.f_code in _FORWARDERS):
-        frame, level = frame.f_back, level + 1
-    if frame is None:
-        return 0
-    # A thread pool that runs a method for velocity.aio is not the application.
-    package = str(frame.f_globals.get("__name__")).partition(".")[0]
-    return 0 if package in ("velocity", "concurrent") else level
+def reject(mistake: Exception) -> None:
+    """Raise the error of a usage check, unless the running call is `unchecked`."""
+    if is_checked():
+        raise mistake
 
 
-def advisory() -> suppress:
+def advisory() -> contextlib.suppress:
     """Return a context for work that only yields a warning or a hint, and must not fail a call.
 
     Any error of the database ends the block silently. If it also affects the call, the call raises
     it. Interrupts and warnings that a filter has turned into errors propagate. A signal handler
     can raise any class, so this does not catch all exceptions.
     """
-    return suppress(VelocityError, MemoryError)
+    return contextlib.suppress(VelocityError, MemoryError)
 
 
 def _warn(message: str) -> None:
-    if level := caller_level():
-        warnings.warn(message, UsageWarning, stacklevel=level)
+    if is_checked():
+        warn_application(message)
 
 
-def warn_application(message: str) -> None:
-    """Warn of a call that only applications make, however deep in the library it is by now."""
-    from velocity._core.call_sites import call_site
-
-    call_site(_FORWARDERS).warn_once(UsageWarning(message))
+def warn_application(message: str, category: type[Warning] = UsageWarning) -> None:
+    """Issue a warning for the line that has called the library."""
+    warnings.warn(message, category, skip_file_prefixes=_LIBRARY_FILES)
 
 
 def check_positional_sort(method: str, sort: Any) -> None:

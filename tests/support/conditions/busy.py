@@ -10,7 +10,6 @@ from support.conditions.condition import WithOwnCollection
 from support.proxies import COLLECTIONS
 from support.waiting import DEADLINE, eventually
 from velocity import BatchOperation
-from velocity._core.usage import forwarder
 
 LARGE = [(f"d{n}", {"n": n, "bytes": bytes(500)}) for n in range(1000)]  # half of the cache
 PAUSE = 0.002  # seconds between small writes, which leaves most of the CPU to the test
@@ -59,7 +58,6 @@ class Busy(WithOwnCollection):
         eventually(lambda: not self._due.is_set() or self._writing.done(), every=0.0005)
         return True
 
-    @forwarder
     def call(self, proxy, name, args, kwargs):
         if name == "watch":
             with self._using:

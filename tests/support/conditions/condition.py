@@ -8,7 +8,6 @@ from contextlib import contextmanager
 import velocity
 from support.backends import MODES
 from support.proxies import Layer
-from velocity._core.usage import forwarder
 from velocity.py.api.methods import METHODS
 
 FIRST_CALLS = 4
@@ -88,7 +87,6 @@ class Condition(Layer):
             with self._lock:
                 self._running -= 1
 
-    @forwarder
     def call(self, proxy, name, args, kwargs):
         arguments = [*map(self._proxy_of, args)]  # a restart rebinds them
         with self._calling(proxy, name, [*args, *kwargs.values()]):
@@ -121,7 +119,6 @@ class WithOwnCollection(Condition):
         """Without a log, the changes of all collections share one bounded buffer."""
         return bool(self.watches) and self.settings["storage_mode"] == "memory-only"
 
-    @forwarder
     def call(self, proxy, name, args, kwargs):
         result = super().call(proxy, name, args, kwargs)
         if name == "watch":

@@ -12,7 +12,6 @@ from support.conditions.condition import Condition, is_query_of_transaction
 from support.deployments import short_elections
 from support.proxies import COLLECTIONS
 from support.waiting import eventually
-from velocity._core.usage import forwarder
 
 OPTIONS = ("type", "id_field", "version_field", "revision_field")
 
@@ -73,7 +72,6 @@ class Restarted(Condition):
         collection = getattr(target, "jobs", getattr(target, "untyped", target))
         return "_reopen" in vars(handle) and not collection._stale
 
-    @forwarder
     def call(self, proxy, name, args, kwargs):
         try:
             result = super().call(proxy, name, args, kwargs)

@@ -10,7 +10,6 @@ from typing import Any, NoReturn
 from velocity._core.document import Document
 from velocity._core.engine import WouldBlock
 from velocity._core.errors import DuplicateKeyError
-from velocity._core.usage import forwarder
 from velocity.py.api.backend import Backend, Op
 from velocity.py.api.checks.usage import check_arguments
 from velocity.py.api.methods import METHODS
@@ -89,7 +88,6 @@ class InlineEventualCollection(InlineCollection):
 def _declining(name: str) -> Callable[..., NoReturn]:
     """Return a method that only issues the call's warnings, which a thread would not."""
 
-    @forwarder
     def call(_: InlineCollection, /, *args: Any, **kwargs: Any) -> NoReturn:
         check_arguments(name, args, kwargs)
         raise WouldBlock

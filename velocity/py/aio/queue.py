@@ -25,7 +25,6 @@ from typing import (
 )
 
 from velocity._core.engine import WouldBlock, check_write, without_commit_wait
-from velocity._core.usage import forwarder
 from velocity.py.aio.arguments import ITEMS_MAX
 from velocity.py.aio.claims import revocable_claim
 from velocity.py.aio.waiting import waiters_of
@@ -87,7 +86,6 @@ def _release(jobs: list[Job]) -> None:
 def _puts[S, **P, T](method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
     """Like `writes`, for `Queue.put`."""
 
-    @forwarder
     async def put(self: Any, body: Any, **options: Any) -> Any:
         runner = self._runner
         if not (runner.writes_may_wait or runner.barriers):
@@ -151,7 +149,6 @@ class AsyncJob[Body = Any](_Leased[Job]):
         """Return `cancelled` without blocking the event loop."""
         return await self._runner.wait(lambda: self._sync.cancelled)
 
-    @forwarder
     async def done(self, result: Any = None) -> bool:
         """Complete the job. See `Job.done`."""
         runner = self._runner
@@ -287,7 +284,6 @@ class AsyncQueue[Body = Any](AsyncWrapper[Queue]):
         """
         await TaskWorker(self, handler, topics, concurrency, stop, grace).run(signals)
 
-    @forwarder
     async def done_many(
         self, jobs: Iterable[AsyncJob[Body]], results: Iterable[Any] | None = None
     ) -> list[bool]:

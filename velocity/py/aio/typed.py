@@ -17,7 +17,6 @@ from velocity._core.document import Document
 from velocity._core.engine import QueryResult, WouldBlock, check_write
 from velocity._core.limits import Limits
 from velocity._core.reprs import ITERATE_ASYNC, lazy_repr
-from velocity._core.usage import forwarder
 from velocity.py.aio.arguments import ITEMS_MAX, are_small
 from velocity.py.aio.claims import uninterrupted_claim
 from velocity.py.aio.sampling import review
@@ -83,7 +82,6 @@ def _forwards[S, **P, R](method: Callable[Concatenate[S, P], R]) -> Async[S, P, 
     """Wrap a method that makes one untyped call, or a claim."""
     name = method.__name__
 
-    @forwarder
     async def call(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> Any:
         return await (self._claim if name in CLAIMS else self._forward)(name, *args, **kwargs)
 
@@ -108,7 +106,6 @@ class AsyncTypedDocuments[Sync: TypedDocuments[Any], T](AsyncWrapper[Sync]):
         """Return the untyped method of this name."""
         raise NotImplementedError
 
-    @forwarder
     async def _forward(self, name: str, /, *args: Any, **kwargs: Any) -> Any:
         try:
             verb, convert, arguments, options = getattr(self._planner, name)(*args, **kwargs)
@@ -179,7 +176,6 @@ class AsyncTypedTransaction[T](AsyncTypedDocuments[TypedTransaction[T], T]):
     def _method(self, name: str) -> Callable[..., Any]:
         return partial(getattr(self._transaction, name), self._sync._name)
 
-    @forwarder
     async def _forward(self, name: str, /, *args: Any, **kwargs: Any) -> Any:
         result = await super()._forward(name, *args, **kwargs)
         self._sync._check_not_migrated()
@@ -265,7 +261,6 @@ class AsyncTypedCollection[T](
         typed = await self._runner.wait(TypedCollection, untyped._sync, self._sync._binding)
         return AsyncTypedCollection(typed, untyped)
 
-    @forwarder
     async def _claim(self, name: str, /, *args: Any, **kwargs: Any) -> Any:
         """A cancelled task still gets the document that it has taken."""
         runner, collection = self._runner, self._sync.untyped
@@ -302,7 +297,6 @@ class AsyncTypedCollection[T](
     async def pop(self, key: Id) -> T: ...
     @overload
     async def pop[D](self, key: Id, default: D) -> T | D: ...
-    @forwarder
     async def pop(self, key: Id, default: Any = REQUIRED) -> Any:
         """Atomically delete a document and return its instance. See `TypedCollection.pop`."""
         return await self._claim("pop", key, default)

@@ -17,7 +17,7 @@ from typing import Any, Concatenate
 
 from velocity._core.engine import WouldBlock, check_write, without_commit_wait
 from velocity._core.limits import Limits
-from velocity._core.usage import PymongoRemedies, forwarder
+from velocity._core.usage import PymongoRemedies
 from velocity.py.aio.arguments import are_small
 from velocity.py.aio.claims import uninterrupted_claim
 from velocity.py.aio.cursor import AsyncCursor
@@ -128,7 +128,6 @@ def copy_metadata[F: Callable[..., Any]](call: F, method: Any) -> F:
     return call
 
 
-@forwarder
 def _check_usage(sync: Any, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
     """Issue the warnings of a call that does not run in the caller's thread."""
     handle = getattr(sync, "_jobs", sync)  # a queue writes to its collection
@@ -179,7 +178,6 @@ def _inline_first[S, **P, T](
     run, is_query = _run_claim if name in CLAIMS else _run, name in QUERIES
     has_pipeline = is_query and METHODS[name].takes_pipeline
 
-    @forwarder
     async def call(self: AsyncWrapper[Any], /, *args: Any, **kwargs: Any) -> Any:
         if is_query and (self._checks_filters or has_pipeline):
             if review := pending_review(self, name, args, kwargs):
@@ -238,7 +236,6 @@ def never_inline[S, **P, T](method: Callable[Concatenate[S, P], T]) -> Async[S, 
     name = method.__name__
     run = _run_claim if name in CLAIMS else _run
 
-    @forwarder
     async def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> T:
         if name in _CHECKED:
             _check_usage(self._sync, name, args, kwargs)
@@ -256,7 +253,6 @@ def by_name[**P, T](
     """Run a database's method on the named collection's wrapper, if that is known to be current."""
     name = general.__name__
 
-    @forwarder
     async def call(self: Any, /, *args: Any, **kwargs: Any) -> T:
         known = self._known(args[0]) if args else None
         if known is None or not await known._runner.is_current():
@@ -310,13 +306,12 @@ def cursors[S, **P, T](
 ) -> Callable[Concatenate[AsyncWrapper[S], P], AsyncCursor[T]]:
     """Wrap a cursor as an asynchronous iterator."""
 
-    @forwarder
     def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> AsyncCursor[T]:
         _check_usage(self._sync, method.__name__, args, kwargs)
 
         def open() -> Cursor[T]:
             if isinstance(self._sync, Collection):
-                check_query(self._sync, query_of(method.__name__, args, kwargs), lambda: True)
+                check_query(self._sync, query_of(method.__name__, args, kwargs))
             return _bound_method(self, method)(*args, **kwargs)
 
         return AsyncCursor(open, self._runner)

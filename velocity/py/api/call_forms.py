@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, Any
 from velocity._core.engine import check_write
 from velocity._core.errors import DuplicateKeyError, NotFoundError
 from velocity._core.limits import within
-from velocity._core.usage import forwarder
 from velocity.py.api.checks.usage import check_arguments, check_query, query_of
 from velocity.py.api.methods import Access, method_names
 from velocity.py.language.id_field import ID
@@ -43,7 +42,6 @@ def accepts_mapping[**P, T](method: Callable[P, T]) -> Callable[P, T]:
     run: Callable[..., T] = method
 
     @wraps(method)
-    @forwarder
     def call(collection: Collection, /, pairs: Any, **kwargs: Any) -> T:
         if isinstance(pairs, Mapping):
             pairs = list(pairs.items())
@@ -59,7 +57,6 @@ def accepts_batch_size[**P](method: Callable[P, int]) -> Callable[P, int]:
     name = method.__name__
 
     @wraps(method)
-    @forwarder
     def call(collection: Collection, /, *args: Any, **kwargs: Any) -> int:
         if kwargs.get("batch_size") is None:
             kwargs.pop("batch_size", None)
@@ -78,7 +75,6 @@ def accepts_upsert[**P](update: Callable[P, int]) -> Callable[P, int]:
     run: Callable[..., int] = update
 
     @wraps(update)
-    @forwarder
     def call(collection: Collection, /, *args: Any, upsert: bool = False, **kwargs: Any) -> int:
         return (upsert_by_id if upsert else run)(collection, *args, **kwargs)
 
@@ -86,7 +82,6 @@ def accepts_upsert[**P](update: Callable[P, int]) -> Callable[P, int]:
     return wrapper
 
 
-@forwarder
 def upsert_by_id(
     collection: Collection, id: str, fields: Any, *, array_filters: Any = None, **options: Any
 ) -> int:

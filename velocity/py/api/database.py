@@ -29,7 +29,7 @@ from velocity._core.errors import (
 from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.limits import within
 from velocity._core.suggestions import similar
-from velocity._core.usage import advisory, forwarder
+from velocity._core.usage import advisory
 from velocity.py.api.backend import Backend, Capabilities, backend_for_config
 from velocity.py.api.checks.usage import checks_arguments
 from velocity.py.api.collection import Collection
@@ -75,7 +75,6 @@ def _by_name[**P, T](
     """Wrap a method of Collection as a database method that takes the collection's name first."""
     name = method.__name__
 
-    @forwarder
     def call(self: VelocityDB, collection: str, *args: P.args, **kwargs: P.kwargs) -> T:
         result: T = getattr(self.collection(collection), name)(*args, **kwargs)
         return result
@@ -895,7 +894,6 @@ class VelocityDB:
     export_file = _by_name(Collection.export_file)
     """Write documents to a file. See `Collection.export_file`."""
 
-    @forwarder
     def compare_and_swap(
         self,
         collection: str,

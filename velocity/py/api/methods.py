@@ -13,7 +13,6 @@ from typing import Any, Literal, NamedTuple
 
 from velocity._core.engine import check_write
 from velocity._core.limits import Limits
-from velocity._core.usage import forwarder
 from velocity.py.api.checks.usage import check_query, checks_arguments, query_of, register_query
 from velocity.py.records.frozen import frozen_dataclass
 
@@ -399,7 +398,6 @@ def intercepted[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     joins = queries == "pipeline"
 
     @wraps(function)
-    @forwarder
     def call(handle: Any, /, *args: Any, **kwargs: Any) -> T:
         if writes:
             check_write(handle)
@@ -411,7 +409,6 @@ def intercepted[**P, T](function: Callable[P, T]) -> Callable[P, T]:
         return run(handle, *args, **kwargs)
 
     @wraps(function)
-    @forwarder
     def bounded_call(handle: Any, /, *args: Any, timeout: Timeout = None, **kwargs: Any) -> T:
         if timeout is not None:
             return Limits(timeout).run(call, handle, *args, **kwargs)

@@ -15,7 +15,6 @@ from velocity._core.errors import (
     NotFoundError,
 )
 from velocity._core.limits import remaining
-from velocity._core.usage import forwarder
 from velocity._core.waiting import PendingRequest, TaskWait, steady_clock
 from velocity.py.api.backend import Admin, Capabilities, Op
 from velocity.py.api.collection import Collection, Level
@@ -133,7 +132,6 @@ class ReplicatedCollection(RpcCollection):
         return default if found is None else found
 
     @functools.wraps(Collection.find_one)
-    @forwarder
     def find_one(self, *args: Any, **kwargs: Any) -> Document | None:
         if "consistency" not in kwargs and self._node.can_read_locally():
             try:

@@ -21,7 +21,7 @@ from velocity._core.engine import (
 )
 from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.limits import checked, held_list, remaining, unlimited
-from velocity._core.usage import check_added, forwarder
+from velocity._core.usage import check_added
 from velocity.py.api.checks.usage import check_operands
 from velocity.py.api.collection import Collection, Filter, Level
 from velocity.py.api.collection.queries import project_in_place
@@ -71,7 +71,6 @@ class EmbeddedCollection(MatchWriter, EmbeddedQueries, Collection):  # type: ign
 
     _deletes_in_core = True  # else the backend adds to a batch of deletes
 
-    @forwarder
     def add(
         self, fields: Fields, *, ttl: TimeToLive | None = None, consistency: Level = None
     ) -> str:

@@ -5,7 +5,6 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext, supp
 from functools import partial
 from typing import Any, cast
 
-from velocity._core.call_sites import call_site
 from velocity._core.document import Document
 from velocity._core.engine import make_documents
 from velocity._core.errors import (
@@ -14,6 +13,7 @@ from velocity._core.errors import (
     PermissionDeniedError,
     collection_dropped_error,
 )
+from velocity._core.usage import warn_application
 from velocity.py.api.backend import SEARCH_CONDITIONS, Capabilities, Op, unsupported
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Call
@@ -155,7 +155,7 @@ class MongoBackend(StorageBackend):
             f"collection {collection.name!r} is already spread over the shards, so shard=False has "
             "no effect. Copy its documents to a new collection with shard=False"
         )
-        call_site().warn(PerformanceWarning(message))
+        warn_application(message, PerformanceWarning)
 
     def create_native_collection(
         self, name: str, schema: Schema | None, level: Consistency | None, shard: bool

@@ -11,6 +11,7 @@ from velocity._core.engine import FastPathHandler
 from velocity._core.errors import QueryError, VelocityError
 from velocity._core.limits import release
 from velocity._core.loggers import logger
+from velocity._core.usage import unchecked
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import WIRE_METHODS, Method, Target
 from velocity.py.rpc.non_native_operations import NON_NATIVE, mark_non_native
@@ -99,7 +100,7 @@ def handle_call(
 ) -> tuple[int, bytes]:
     """Execute a CALL frame, on any thread. Return the reply's kind and payload; never raise."""
     try:
-        return _reply_to(db, payload, session, execute)
+        return unchecked(_reply_to, db, payload, session, execute)
     except Exception as error:
         if not isinstance(error, (VelocityError, ValueError, TypeError, LookupError)):
             logger.exception("unexpected error while executing a client's request")

@@ -7,9 +7,9 @@ import time
 import weakref
 from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
+from contextvars import copy_context
 from typing import Any
 
-from velocity._core.call_sites import context_for_executor
 from velocity._core.engine import after_fork, detect_fork
 from velocity._core.limits import Limits
 
@@ -71,7 +71,7 @@ class Runner:
         bound = functools.partial(call, *args, **kwargs)
         if self.barriers:
             bound = functools.partial(_after, self.barriers.copy(), bound)
-        context = context_for_executor()  # also holds the parent of a tracing span
+        context = copy_context()  # it holds the parent of a tracing span
         try:
             outcome = loop.run_in_executor(self._executor.pool, context.run, bound)
         except RuntimeError:  # the main thread has exited, which shuts down all executors

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Any
 from velocity._core.engine import doubtful_operands
 from velocity._core.usage import (
     advisory,
-    caller_level,
     check_added,
     check_ids,
     check_index_fields,
@@ -17,7 +16,7 @@ from velocity._core.usage import (
     check_positional_sort,
     check_update,
     check_upsert,
-    forwarder,
+    is_checked,
 )
 from velocity.py.runtime.deferred import Deferred
 
@@ -36,7 +35,6 @@ Check = Callable[[tuple[Any, ...], dict[str, Any]], None]  # takes the arguments
 def _argument(position: int, keyword: str | None, check: Callable[[Any], None]) -> Check:
     """Return the check of one argument, if it is given. Without a keyword: only by position."""
 
-    @forwarder
     def run(args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
         if position < len(args):
             check(args[position])
@@ -50,21 +48,18 @@ def _sort_at(position: int, method: str) -> Check:
     return _argument(position, None, partial(check_positional_sort, method))
 
 
-@forwarder
 def _check_each_added(documents: Any) -> None:
     if isinstance(documents, (list, tuple)):  # an iterator can be read only once
         for fields in documents:
             check_added(fields)
 
 
-@forwarder
 def _check_page(args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
     if len(args) > 2 or "limit" in kwargs or "offset" in kwargs:
         given = dict(zip(_PAGE_PARAMETERS, args), **kwargs)
         check_page(*map(given.get, _PAGE_PARAMETERS))
 
 
-@forwarder
 def _check_query_object(query: Any) -> None:
     check_page(*(getattr(query, name, None) for name in _PAGE_PARAMETERS))
 
@@ -108,20 +103,17 @@ def register_query(method: Callable[..., Any]) -> str | None:
     return None
 
 
-@forwarder
-def argument_checks(
-    handle: Any, query: Any, is_application: Callable[[], object] = lambda: True
-) -> list[sampling.Check]:
+def argument_checks(handle: Any, query: Any) -> list[sampling.Check]:
     """Return the open checks of a filter or a pipeline, without reading the database."""
     checks = []
     if isinstance(query, (list, tuple)) and query and isinstance(query[0], dict):
         if bindings := getattr(handle, "_bindings", None):
             stages = (each for each in query if isinstance(each, dict))
-            if not all(map(_JOINING.isdisjoint, stages)) and is_application():
+            if not all(map(_JOINING.isdisjoint, stages)) and is_checked():
                 with advisory():
                     checks = joins.open_checks(bindings, query, handle._native_types)
         query = query[0].get("$match")
-    if handle._native_types and (operands := doubtful_operands(query)) and is_application():
+    if handle._native_types and (operands := doubtful_operands(query)) and is_checked():
         checks += operand_checks.open_checks(sampling.sampler_of(handle), operands)
     return checks
 
@@ -132,35 +124,29 @@ def query_of(name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
     return args[position] if position < len(args) else kwargs.get(keyword)
 
 
-@forwarder
-def check_query(
-    handle: Any, query: Any, is_application: Callable[[], object] = caller_level
-) -> None:
+def check_query(handle: Any, query: Any) -> None:
     """Warn about a filter or a pipeline. This may read documents."""
-    if checks := argument_checks(handle, query, is_application):
+    if checks := argument_checks(handle, query):
         sampling.sampler_of(handle).review(handle, checks)
 
 
-@forwarder
 def check_operands(handle: Any, operands: set[tuple[str, str]]) -> bool:
     """Like `check_query`, for the core's methods. Return True if these need no more checks."""
     checks = operand_checks.open_checks(sampling.sampler_of(handle), operands)
-    if checks and caller_level():
+    if checks and is_checked():
         handle._sampler.review(handle, checks)
     return not checks
 
 
-@forwarder
 def check_arguments(name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
     """Warn about the arguments of a call of this method of Collection."""
     for check in CHECKS.get(name, ()):
         check(args, kwargs)
 
 
-@forwarder
 def _check_query_in(transaction: Any, collection: Any, filter: Any) -> None:
     """Like `check_query`, for the collection that has this name now."""
-    if doubtful_operands(filter) and caller_level():
+    if doubtful_operands(filter) and is_checked():
         # The call itself begins with these steps, so their errors are its own.
         transaction._check_active()
         check_query(transaction._handle(collection), filter)
@@ -175,7 +161,6 @@ def checks_arguments[**P, T](function: Callable[P, T]) -> Callable[P, T]:
         return function
 
     @wraps(function)
-    @forwarder
     def call(*args: P.args, **kwargs: P.kwargs) -> T:
         check_arguments(name, args[skipped:], kwargs)
         if queries_by_name and len(args) > 1:
@@ -193,7 +178,6 @@ def checks_position[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     name, position = function.__name__, function.__code__.co_varnames.index("sort")
 
     @wraps(function)
-    @forwarder
     def call(*args: P.args, **kwargs: P.kwargs) -> T:
         if len(args) > position and type(args[position]) is not str:
             check_positional_sort(name, args[position])

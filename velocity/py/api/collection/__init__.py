@@ -16,7 +16,6 @@ from velocity._core.document import Document
 from velocity._core.errors import DuplicateKeyError, NotFoundError, SchemaError
 from velocity._core.foreign import Fields
 from velocity._core.reprs import lazy_repr
-from velocity._core.usage import forwarder
 from velocity.py.api.collection.by_filter import CollectionFilteredWrites
 from velocity.py.api.collection.definition import Filter, Level, Objects
 from velocity.py.api.collection.documents import CollectionDocuments
@@ -92,11 +91,9 @@ class Collection(  # type: ignore[misc]  # `update` changes one document, unlike
             raise self._not_found(id)
         return document
 
-    @forwarder
     def __setitem__(self, id: str, fields: Fields) -> None:
         self.put(id, fields)
 
-    @forwarder
     def __delitem__(self, id: str) -> None:
         if not self.delete(id):
             raise self._not_found(id)

@@ -13,7 +13,6 @@ from velocity._core.engine import CASResult
 from velocity._core.errors import ConflictError, NotFoundError, SchemaError, document_not_found
 from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.limits import LongList, checked
-from velocity._core.usage import forwarder
 from velocity.py.api.backend import Op, OpKind
 from velocity.py.api.call_forms import accepts_mapping, accepts_upsert, upsert_by_id
 from velocity.py.api.collection.definition import CollectionDefinition, Level, Objects
@@ -92,7 +91,6 @@ class CollectionDocuments(CollectionDefinition):
         return id
 
     @intercepted
-    @forwarder
     def add_many(
         self,
         documents: Iterable[Fields],

@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from velocity._core.document import Document
 from velocity._core.engine import JobBase, WouldBlock, check_write, make_jobs
 from velocity._core.errors import QueryError, UnavailableError
-from velocity._core.usage import forwarder
 from velocity._core.waiting import steady_clock
 from velocity.py.api.queue import defaults
 from velocity.py.api.queue.arguments import SECOND, SECONDS_MIN, UNSET, Seconds, duration
@@ -131,7 +130,6 @@ class Job[Body = Any](JobBase):
         self._share_lease()
         return f"{self._token:x}.{self.fence:x}.{self.id}"
 
-    @forwarder
     def done(self, result: Any = None) -> bool:
         """Complete the job.
 

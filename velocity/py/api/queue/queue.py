@@ -13,7 +13,6 @@ from velocity._core.engine import QueueBase, QueueCalls, Renewer, check_write, m
 from velocity._core.errors import QueryError, SchemaError, UnavailableError
 from velocity._core.limits import Limits, checked
 from velocity._core.plurals import counted
-from velocity._core.usage import forwarder
 from velocity._core.waiting import steady_clock
 from velocity.py.api.queue import events, inspection, listing, schedules, settings
 from velocity.py.api.queue.arguments import (
@@ -104,7 +103,6 @@ class Queue[Body = Any]:
     def _stored_body(self, body: Any) -> Any:
         return body
 
-    @forwarder
     def put(
         self,
         body: Body,
@@ -153,7 +151,6 @@ class Queue[Body = Any]:
             return id
         return id if free_id(state.store, id) and state.store.put(jobs, *times) else None
 
-    @forwarder
     def put_many(
         self,
         bodies: Iterable[Body],
@@ -373,7 +370,6 @@ class Queue[Body = Any]:
             "not-applied",
         )
 
-    @forwarder
     def done_many(
         self, jobs: Iterable[Job[Body]], results: Iterable[Any] | None = None
     ) -> list[bool]:

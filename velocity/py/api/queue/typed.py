@@ -8,7 +8,6 @@ from typing import Any
 
 from velocity._core.errors import QueryError, SchemaError
 from velocity._core.foreign import Default
-from velocity._core.usage import forwarder
 from velocity.py.api.queue.arguments import checked_bodies
 from velocity.py.api.queue.info import JobInfo
 from velocity.py.api.queue.job import Job
@@ -75,7 +74,6 @@ class TypedQueue[Body = Any](Queue[Body]):
         super().__init__(*args)
         self._binding = binding.for_collection(self._jobs)
 
-    @forwarder
     def _stored_body(self, body: Any) -> Any:
         return self._binding.fields(self.name, "", body, Declarations(), new=True)
 
@@ -88,11 +86,9 @@ class TypedQueue[Body = Any](Queue[Body]):
         except Exception as error:  # a validator may raise anything
             return _InvalidJobInfo(job, error)
 
-    @forwarder
     def put(self, body: Body, **options: Any) -> str | None:
         return super().put(self._stored_body(body), **options)
 
-    @forwarder
     def put_many(self, bodies: Iterable[Body], **options: Any) -> builtins.list[str]:
         if self._binding.is_instance(bodies):  # a pydantic model is iterable
             raise QueryError("bodies must be an iterable of bodies, got one. Use put() for one job")

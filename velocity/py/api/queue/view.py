@@ -16,7 +16,6 @@ from velocity._core.errors import NotFoundError, QueryError
 from velocity._core.filter import Filter
 from velocity._core.limits import checked
 from velocity._core.reprs import lazy_repr
-from velocity._core.usage import forwarder
 from velocity.py.api.backend import DocumentScan
 from velocity.py.api.collection import Collection
 from velocity.py.api.handles import ProxyCollection
@@ -51,7 +50,6 @@ class JobsView(ProxyCollection):
     def migrate_types(self, types: Mapping[str, str]) -> Collection:
         return JobsView(self._jobs.migrate_types(types))
 
-    @forwarder
     def _intercept(
         self,
         method: Method,

@@ -30,7 +30,7 @@ from velocity._core.errors import NOTHING_CHANGED, NotFoundError, SchemaError
 from velocity._core.foreign import TimeToLive
 from velocity._core.limits import within
 from velocity._core.reprs import lazy_repr
-from velocity._core.usage import check_update, check_upsert, forwarder, warn_application
+from velocity._core.usage import check_update, check_upsert, warn_application
 from velocity.py.api.checks.usage import argument_checks, checks_arguments, checks_position
 from velocity.py.api.collection import (
     REQUIRED,
@@ -132,7 +132,6 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         method: Callable[..., Any] = getattr(self.untyped, name)
         return method
 
-    @forwarder
     def _steps[R](self, write: Callable[[], R]) -> R:
         check_write(self.untyped)
         return write()
@@ -225,7 +224,6 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         self.untyped.evolve(new_schema)
         self._read_definition()
 
-    @forwarder
     def fill_defaults(self, *, batch_size: int = 1000, timeout: Timeout = None) -> int:
         """Store the type's defaults in the documents that lack them, so that queries see them.
 
@@ -275,7 +273,6 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
 
     # --- several documents by id ---
 
-    @forwarder
     def add_many(
         self,
         documents: Iterable[T],
@@ -287,7 +284,6 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         """Insert several instances atomically, as `add` does. See `Collection.add_many`."""
         ids: list[str] = []
 
-        @forwarder
         def pairs() -> Iterator[tuple[str, Any]]:
             for id, fields in map(self._new_pair, documents):
                 ids.append(id)
@@ -296,7 +292,6 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         options = {"ttl": ttl, "consistency": consistency, "timeout": timeout}
         return self._call("insert_many", lambda _: ids, pairs(), **options)
 
-    @forwarder
     def insert_many(
         self,
         pairs: Pairs[T],
@@ -312,7 +307,6 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         options = {"ttl": ttl, "consistency": consistency, "timeout": timeout}
         return self._call("insert_many", int, self._pairs(pairs, False), **options)
 
-    @forwarder
     def put_many(
         self,
         pairs: Pairs[T],
@@ -328,7 +322,6 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         options = {"ttl": ttl, "consistency": consistency, "timeout": timeout}
         return self._call("put_many", int, self._pairs(pairs, True), **options)
 
-    @forwarder
     def _pairs(self, pairs: Any, overwrites: bool) -> Iterator[tuple[str, Any]]:
         for each in pairs.items() if isinstance(pairs, Mapping) else pairs:
             is_pair = isinstance(each, (tuple, list)) and len(each) == 2
@@ -336,7 +329,6 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
             yield self._pair(id, value, overwrites)
 
     @checks_arguments
-    @forwarder
     def delete_many(
         self, ids: Iterable[Id], *, consistency: Level = None, timeout: Timeout = None
     ) -> int:
@@ -349,11 +341,9 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
     def __getitem__(self, id: Id) -> T:
         return self._convert(self.untyped[self._binding.key(id)])
 
-    @forwarder
     def __setitem__(self, id: Id, value: T) -> None:
         self.put(id, value)
 
-    @forwarder
     def __delitem__(self, id: Id) -> None:
         del self.untyped[self._binding.key(id)]
 
@@ -385,7 +375,6 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
     def pop(self, key: Id) -> T: ...
     @overload
     def pop[D](self, key: Id, default: D) -> T | D: ...
-    @forwarder
     def pop(self, key: Id, default: Any = REQUIRED) -> Any:
         """Atomically delete a document and return its instance. See `Collection.pop`."""
         stored_id = self._binding.key(key)
@@ -395,7 +384,6 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
             raise self.untyped._not_found(stored_id)
         return default if taken is None else taken[1]
 
-    @forwarder
     def popitem(self) -> tuple[str, T]:
         """Atomically delete an arbitrary document and return `(id, instance)`.
 
@@ -410,7 +398,6 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
     def _item(self, document: Document) -> tuple[str, T]:
         return document.id, _validated(self._convert, document)
 
-    @forwarder
     def setdefault(self, key: Id, default: T | None = None) -> T:
         """Return an instance, inserting `default` if there is none. See `Collection.setdefault`."""
         if default is None:
@@ -422,7 +409,6 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
             raise SchemaError(f"setdefault requires a {self.type.__name__} to insert, got None")
         return self._convert(document)
 
-    @forwarder
     def clear(self, *, timeout: Timeout = None) -> None:
         """Delete all documents, valid or not. See `Collection.clear`."""
         return cast(None, self._call("clear", _same, timeout=timeout))
@@ -546,7 +532,6 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
 
     # --- writes by filter ---
 
-    @forwarder
     def _atomic[R](
         self,
         name: str,
@@ -575,7 +560,6 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         return Document(new.id, self._completed(new))
 
     @checks_position
-    @forwarder
     def find_one_and_update(
         self,
         filter: Filter,
@@ -631,7 +615,6 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         return None if found is None else convert(found)
 
     @checks_arguments
-    @forwarder
     def find_one_and_delete(
         self,
         filter: Filter,
@@ -650,7 +633,6 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         run = partial(take, filter=matching, sort=order, before_write=self._returned(fields, True))
         return cast("T | None", self._atomic("find_one_and_delete", run, consistency, timeout))
 
-    @forwarder
     def update_where(
         self,
         filter: Filter,
@@ -701,7 +683,6 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         check_update(update)
         return self._steps(lambda: self._atomic("update_where", run, consistency, timeout))
 
-    @forwarder
     def delete_where(
         self,
         filter: Filter,
@@ -751,7 +732,6 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         report: ImportReport = run(self, path, options)
         return report
 
-    @forwarder
     def put_arrow(
         self,
         data: Any,

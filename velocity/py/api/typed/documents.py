@@ -23,7 +23,6 @@ from velocity._core.usage import (
     check_empty_id,
     check_same_id,
     check_update,
-    forwarder,
 )
 from velocity.py.api.checks.operand_checks import open_checks
 from velocity.py.api.checks.sampling import BoundModel, Check, identity_of, sampler_of
@@ -94,7 +93,6 @@ class TypedDocuments[T](PymongoRemedies):
         """Return the untyped method of this name."""
         raise NotImplementedError
 
-    @forwarder
     def _call[R](self, name: str, convert: Callable[[Any], R], /, *args: Any, **options: Any) -> R:
         """Make the untyped call. A method must return this result as it is (aio/typed.py)."""
         return convert(self._method(name)(*args, **given(options)))
@@ -129,7 +127,6 @@ class TypedDocuments[T](PymongoRemedies):
             return list(ids) if isinstance(ids, Mapping) else ids  # which has had its warning
         return [self._binding.key(id) for id in ids]
 
-    @forwarder
     def _pair(self, id: Any, value: T | None, overwrites: bool = True) -> tuple[str, Any]:
         """Return the id and the fields to store. Without a value, `id` is the instance."""
         binding = self._binding
@@ -148,7 +145,6 @@ class TypedDocuments[T](PymongoRemedies):
         read_stored = self._read_stored if overwrites else None
         return id, binding.fields(self._name, id, value, self._declared, False, read_stored)
 
-    @forwarder
     def _new_pair(self, value: T) -> tuple[str, Any]:
         if self._binding.id is None and "id" in self._rule.fields:
             check_empty_id(value)
@@ -226,7 +222,6 @@ class TypedDocuments[T](PymongoRemedies):
             consistency=consistency,
         )
 
-    @forwarder
     def add(
         self,
         value: T,
@@ -244,7 +239,6 @@ class TypedDocuments[T](PymongoRemedies):
             return self._call("add", str, stored, ttl=ttl, consistency=consistency)
         return self._call("insert", lambda _: id, id, stored, ttl=ttl, consistency=consistency)
 
-    @forwarder
     def insert(
         self,
         id: Id | T,
@@ -260,7 +254,6 @@ class TypedDocuments[T](PymongoRemedies):
         pair = self._pair(id, value, overwrites=False)
         return self._call("insert", int, *pair, ttl=ttl, consistency=consistency)
 
-    @forwarder
     def put(
         self,
         id: Id | T,
@@ -278,7 +271,6 @@ class TypedDocuments[T](PymongoRemedies):
             return self._direct.put(key, stored)
         return self._call("put", int, key, stored, ttl=ttl, consistency=consistency)
 
-    @forwarder
     def replace(
         self,
         id: Id | T,
@@ -293,7 +285,6 @@ class TypedDocuments[T](PymongoRemedies):
         """
         return self._call("replace", int, *self._pair(id, value), ttl=ttl, consistency=consistency)
 
-    @forwarder
     def update(
         self,
         id: Id,
@@ -339,12 +330,10 @@ class TypedDocuments[T](PymongoRemedies):
 
         return self._steps(run)
 
-    @forwarder
     def delete(self, id: Id, *, consistency: Level = None) -> bool:
         """Delete a document. Return True if it existed. See `Collection.delete`."""
         return self._call("delete", bool, self._binding.key(id), consistency=consistency)
 
-    @forwarder
     def compare_and_swap(
         self,
         id: Id | CASRequest,
@@ -524,13 +513,11 @@ class TypedTransaction[T](TypedDocuments[T]):
             request = dataclasses.replace(request, value=validate(old, swap.write(old)[1]))
         return self._transaction.compare_and_swap(self._name, request, **options)
 
-    @forwarder
     def _call[R](self, name: str, convert: Callable[[Any], R], /, *args: Any, **options: Any) -> R:
         result = super()._call(name, convert, *args, **options)
         self._check_not_migrated()
         return result
 
-    @forwarder
     def _steps[R](self, write: Callable[[], R]) -> R:
         result = write()
         self._check_not_migrated()

@@ -32,6 +32,7 @@ from velocity._core.errors import (
     UnavailableError,
 )
 from velocity._core.foreign import Default, plain
+from velocity._core.usage import unchecked
 from velocity._core.waiting import steady_clock
 from velocity.py.api.backend import Backend
 from velocity.py.api.database import VelocityDB
@@ -271,7 +272,7 @@ class Replica:
         with self._in_entry, self._applying:
             if batch is not None and capabilities.SEQUENCE_SPANS.is_in(members.version):
                 self._enter_span(members.cluster, term, batch.time)
-            replies = [] if batch is None else self._execute(batch, supervisor)
+            replies = [] if batch is None else unchecked(self._execute, batch, supervisor)
             sessions, writes = (self._sessions, []) if batch is None else self._record_batch(batch)
             self._sequence = after_entry(self._sequence, index, batch, members.version)
             writes.append(

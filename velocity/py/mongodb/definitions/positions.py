@@ -9,8 +9,8 @@ from typing import Any
 
 from pymongo.errors import PyMongoError
 
-from velocity._core.call_sites import call_site
 from velocity._core.errors import PerformanceWarning, SchemaError
+from velocity._core.usage import warn_application
 from velocity.py.mongodb.client.connection import Connection
 from velocity.py.mongodb.client.errors import AMBIGUOUS_POSITION, code_of
 from velocity.py.mongodb.definitions import ddl
@@ -79,4 +79,4 @@ def _warn(definition: Definition, index: IndexDefinition) -> None:
         "document, a number of its path is both a position in a list and a key of one of its "
         "objects. Rename the key, and call create_index again"
     )
-    call_site().warn(PerformanceWarning(message))
+    warn_application(message, PerformanceWarning)

@@ -5,11 +5,11 @@ from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sized
 from typing import Any, NamedTuple
 
-from velocity._core.call_sites import call_site
 from velocity._core.document import Document
 from velocity._core.engine import QueryResult, decoded_size
 from velocity._core.errors import PerformanceWarning, QueryTimeoutError
 from velocity._core.plurals import counted
+from velocity._core.usage import warn_application
 from velocity.py.api.checks.usage import QUERIES, query_of
 from velocity.py.api.methods import METHODS, Call
 from velocity.py.api.reads.cursor import Batch, Batches
@@ -36,7 +36,7 @@ class Subject(NamedTuple):
 
 
 class ExcessLog:
-    """The slow query log of a client. It warns once for each line of the application and cause."""
+    """The slow query log of a client. It warns once for each collection, method and cause."""
 
     def __init__(self) -> None:
         self._entries: deque[dict[str, Any]] = deque(maxlen=SLOW_KEPT)
@@ -81,9 +81,9 @@ class ExcessLog:
     def review(self, subject: Subject, transfer: Transfer, excess: str | None) -> None:
         self._log(subject, transfer, excess)
         if excess is not None and len(self._warned) < _WARNINGS_MAX:
-            site = call_site()
-            if (key := (site, subject.call, *transfer.remedies)) not in self._warned:
-                site.warn(PerformanceWarning(f"{subject.call} on {subject.collection!r} {excess}"))
+            if (key := (subject.collection, subject.call, *transfer.remedies)) not in self._warned:
+                message = f"{subject.call} on {subject.collection!r} {excess}"
+                warn_application(message, PerformanceWarning)
                 self._warned.add(key)  # not if a filter has made it an error
 
     def _log(self, subject: Subject, transfer: Transfer, excess: str | None) -> None:
