@@ -2,7 +2,6 @@
 
 import io
 import sys
-from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
@@ -178,24 +177,3 @@ def test_advice_for_a_server_that_is_not_a_node(action, error_of):
         (address,) = server.addresses
         error = error_of(f"cluster {action} --connect {address}")
     assert f"the server at {address} is not a cluster node. Start it with" in error
-
-
-@pytest.mark.parametrize(
-    ("node", "level", "warnings"), [(True, "local", 1), (True, "strong", 0), (False, "local", 0)]
-)
-@pytest.mark.parametrize("command", ["put jobs a {}", "import jobs.json -c jobs --id-field id"])
-def test_creating_an_unreplicated_collection_on_a_node_warns_once(
-    command, node, level, warnings, tmp_path, monkeypatch, capsys
-):
-    monkeypatch.chdir(tmp_path)
-    Path("jobs.json").write_text('{"id": "a"}')
-    address = f"127.0.0.1:{free_ports(1)[0]}"
-    cluster = velocity.ClusterConfig("n1", address) if node else None
-    with (
-        velocity.open("db", cluster=cluster, default_consistency=level, timeout=60) as db,
-        nullcontext() if node else velocity.serve(db, address),
-    ):
-        for expected in (warnings, 0):
-            assert main([*command.split(), "--connect", address]) == 0
-            assert capsys.readouterr().err.count("'local', so it is not replicated") == expected
-        assert "a" in db["jobs"]

@@ -1,10 +1,13 @@
 """A standalone directory bootstraps a cluster, and a node's directory is readable on its own."""
 
+import shutil
+
 import pytest
 
 import velocity
 from support.cluster.clusters import Cluster
 from velocity import ClusterConfig, Config, FieldType, Schema, VelocityDB
+from velocity.py.tools.cli import main
 
 
 def documents(collection):
@@ -29,10 +32,20 @@ def directory(tmp_path):
     return tmp_path / "n1"
 
 
+def init(directory, *local):
+    flags = [f"--local={name}" for name in local]
+    return main(["cluster", "init", "-d", str(directory), "--node-id", "n1", *flags])
+
+
+def levels(db):
+    return {name: db[name].consistency for name in db}
+
+
 def test_standalone_directory_bootstraps_a_cluster(tmp_path, directory):
     with VelocityDB(Config(directory)) as db:
         before = documents(db["jobs"])
     old = {path.name: path.read_bytes() for path in directory.iterdir() if path.is_file()}
+    assert init(directory, "cache") == 0
     with Cluster(tmp_path, 1) as cluster:
         one = cluster.nodes["n1"]
         assert documents(one["jobs"]) == before
@@ -78,21 +91,69 @@ def test_standalone_directory_bootstraps_a_cluster(tmp_path, directory):
         assert len(again["logs"]) == 300
 
 
+@pytest.mark.parametrize("with_init", [True, False])
+def test_local_collections_become_strong(tmp_path, directory, with_init):
+    with VelocityDB(Config(directory)) as db:
+        db["cache"].create_index("n", unique=True)
+        db["cache"].put("k", {"n": 1}, ttl=1000)
+        before = documents(db["cache"])
+    assert not with_init or init(directory) == 0
+    with Cluster(tmp_path, 1) as cluster:
+        two = cluster.join("n2", "n1")
+        expected = {"cache": "strong", "jobs": "strong", "logs": "eventual"}
+        assert levels(two) == levels(cluster.nodes["n1"]) == expected
+        assert documents(two["cache"]) == before
+        with pytest.raises(velocity.UniqueError):
+            two["cache"].put("other", {"n": 1})
+
+
+def test_an_interrupted_conversion_keeps_the_choice_of_local_collections(tmp_path, directory):
+    with VelocityDB(Config(directory)) as db:
+        db.create_collection("users").put("ada", {})
+    converted = shutil.copytree(directory, tmp_path / "converted")
+    assert init(converted, "cache") == 0
+    (converted / "replicated").rename(directory / "replicated")  # no original is dropped yet
+    with Cluster(tmp_path, 1) as cluster:
+        db = cluster.nodes["n1"]
+        assert (db["cache"].consistency, db["users"].consistency) == ("local", "strong")
+        assert "k" in db["cache"] and "ada" in db["users"]
+
+
+@pytest.mark.parametrize(
+    ("name", "message"), [("cach", "Did you mean 'cache'"), ("jobs", "got 'strong'")]
+)
+def test_only_a_local_collection_can_stay_local(directory, capsys, name, message):
+    assert init(directory, name) == 2
+    assert message in capsys.readouterr().err
+    with VelocityDB(Config(directory)) as db:
+        assert db["cache"].consistency == "local" and db["jobs"].put("c", {"n": 9})
+
+
+def test_local_collections_of_a_founder_with_peers_require_a_local_default(tmp_path):
+    with VelocityDB(Config(tmp_path / "n1")) as db:
+        db.create_collection("seats").put("12A", {})
+    cluster = Cluster(tmp_path, 2)
+    with pytest.raises(velocity.ConfigError, match=r"\(seats\), so this node must be the only"):
+        cluster.start("n1")
+    cluster.settings = {"default_consistency": "local"}
+    with cluster.start("n1") as db:
+        assert db["seats"].consistency == "local" and "12A" in db["seats"]
+
+
 def test_directory_with_replicated_collections_must_bootstrap_alone(tmp_path, directory):
     address = "127.0.0.1:9"
     for settings, message in (
-        ({"join": "127.0.0.1:8"}, "so this node cannot join a cluster"),
-        ({"peers": {"n2": "127.0.0.1:8"}}, "so this node must be the only initial member"),
+        ({"join": "127.0.0.1:8"}, r"\(jobs, logs\), so this node cannot join a cluster"),
+        ({"peers": {"n2": "127.0.0.1:8"}}, r"\(cache, jobs, logs\), so this node must be the only"),
     ):
-        with pytest.raises(
-            velocity.ConfigError, match=rf"non-local collections \(jobs, logs\), {message}"
-        ):
+        with pytest.raises(velocity.ConfigError, match=message):
             VelocityDB(Config(directory, cluster=ClusterConfig("n1", address, **settings)))
     with VelocityDB(Config(directory)) as db:
         db["jobs"].put("c", {"n": 9})
 
 
 def test_offline_node_directory_can_be_served(tmp_path, directory):
+    assert init(directory, "cache") == 0
     with Cluster(tmp_path, 1):
         pass
     with (
@@ -110,6 +171,7 @@ def test_offline_node_directory_can_be_served(tmp_path, directory):
 
 
 def test_offline_node_directory_is_read_only(tmp_path, directory):
+    assert init(directory, "cache") == 0
     with Cluster(tmp_path, 1) as cluster:
         before = documents(cluster.nodes["n1"]["jobs"])
     with VelocityDB(Config(directory)) as db:

@@ -116,12 +116,22 @@ def test_import_of_an_export_with_all_levels(cluster, run, tmp_path):
             collection.put("expiring", {}, ttl=1000)
     assert main(["export", "-d", "source", "--schemas", "-o", "all.msgpack"]) == 0
     assert run("import", "all.msgpack").out == "124 documents imported\n"
-    for level in LEVELS:
+    for level in ["local", *LEVELS]:
         collection = cluster.nodes["n1"][level]
         eventually(lambda collection=collection: len(collection) == 31)
-        assert collection.consistency == level and len(collection.indexes) == 1
+        assert collection.consistency == level.replace("local", "strong")
+        assert len(collection.indexes) == 1
         assert collection["expiring"].expires > datetime.now(UTC)
-    cluster.nodes["n2"].drop_collection("local")
+    assert run("import", "all.msgpack").out == "124 documents imported\n"
+
+
+def test_put_and_import_create_replicated_collections(cluster, run, tmp_path):
+    write_lines(tmp_path / "lines.jsonl", [{"k": "a"}])
+    assert run("put", "single", "a", "{}").err == ""
+    assert run("import", "lines.jsonl", "-c", "imported", "--id-field", "k").err == ""
+    for name in ("single", "imported"):
+        collection = cluster.nodes["n1"][name]
+        assert collection.consistency == "strong" and "a" in collection
 
 
 def test_writes_without_a_majority(tmp_path, capsys):
@@ -146,7 +156,7 @@ def test_imported_queues_and_locks_are_replicated(cluster, run):
         db.queue("emails").put("first", key="k")
         db.queue("emails").put("second", key="k")
     assert main(["export", "-d", "old", "-o", "all.jsonl"]) == 0
-    assert "not replicated" not in run("import", "all.jsonl").err
+    run("import", "all.jsonl")
     db = cluster.nodes["n1"]
     assert [job.body for job in db.queue("emails").claim_many(2, renew=False)] == ["first"]
     assert db.lock("nightly").acquire(0, renew=False)

@@ -179,7 +179,7 @@ def test_atomic_operations_and_unique_indexes_are_rejected(cluster):
             [BatchOperation("put", name, id="x", fields={}) for name in ("logs", "here")]
         ),
     }
-    one.create_collection("here")
+    one.create_collection("here", consistency="local")
     for what, call in rejected.items():
         with pytest.raises(ConsistencyError, match=what):
             call()

@@ -1,7 +1,6 @@
 """A local collection is never mixed with a replicated one of the same name."""
 
 import shutil
-import warnings
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
@@ -143,27 +142,21 @@ def test_new_names_are_free_and_valid():
     assert renamed == {"a": "a.local3", long: "é" * 124 + ".local"}
 
 
-def test_a_client_is_warned_of_a_collection_that_is_local_by_default(cluster):
+def test_a_collection_is_local_only_on_request(cluster):
     address = cluster.addresses["n1"]
 
     async def create():
         async with await velocity.aio.connect(address, timeout=DEADLINE) as db:
             await db.create_collection("awaited")
 
-    with (
-        velocity.connect(address, timeout=DEADLINE) as db,
-        warnings.catch_warnings(record=True) as caught,
-    ):
-        warnings.simplefilter("always", velocity.UsageWarning)
+    cluster.nodes["n1"].create_collection("embedded")
+    run_async(create())
+    with velocity.connect(address, timeout=DEADLINE) as db:
         db.create_collection("plain")
-        db.create_collection("plain", if_not_exists=True)
         db.create_collection("chosen", consistency="local")
+        assert db.create_collection("chosen", if_not_exists=True).consistency == "local"
         db.memoize(collection="results")(abs)(-1)
-        run_async(create())
-        db.queue("jobs")
-        with db.lock("report"):
-            assert db["jobs"].consistency == db["velocity_locks"].consistency == "strong"
-        db.cluster.configure(default_consistency="strong")
-        db.create_collection("replicated")
-    assert [str(each.message).split("'")[1] for each in caught] == ["plain", "results", "awaited"]
-    assert caught[0].filename == caught[1].filename == __file__
+    cluster.stop("n1")
+    other = cluster.nodes["n2"]
+    expected = dict.fromkeys(["awaited", "embedded", "plain", "results"], "strong")
+    assert {name: other[name].consistency for name in other} == expected

@@ -66,7 +66,7 @@ def stopped(tmp_path_factory):
         for db in map(cluster.nodes.get, survivors):
             eventually(lambda db=db: "merged" in db["logs"])
             assert "a" in db["new"]
-            db.create_collection("cache").put("k", {})
+            db.create_collection("cache", consistency="local").put("k", {})
         cluster.stop("n2")
         cluster.stop("n3")
         for name in survivors:

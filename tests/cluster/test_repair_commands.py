@@ -47,8 +47,9 @@ def test_settings_are_shown_and_changed(run):
     assert json.loads(run("settings", "--quorum-size", "3", "--json")[1])["quorum_size"] == 3
     code, _, err = run("settings", "--replication-factor", "2")
     assert code and "quorum_size" in err
-    run("settings", "--quorum-size", "majority", "--default-consistency", "strong")
-    shown = "replication_factor: 3\nquorum_size: majority\ndefault_consistency: strong\n"
+    assert "replication_factor: 3\n" in run("settings", "--replication-factor", "3")[1]
+    run("settings", "--quorum-size", "majority", "--replication-factor", "auto")
+    shown = "replication_factor: auto\nquorum_size: majority\ndefault_consistency: strong\n"
     assert run("settings") == (0, shown, "")
 
 

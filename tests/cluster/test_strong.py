@@ -180,7 +180,7 @@ def test_all_nodes_create_a_collection_concurrently(cluster):
 
 def test_local_collections_stay_local(cluster):
     one, two, _ = cluster.nodes.values()
-    one.create_collection("cache").put("a", {"n": 1})
+    one.create_collection("cache", consistency="local").put("a", {"n": 1})
     assert "cache" in one and "cache" not in two
     one.create_collection("jobs", consistency="strong")
     with pytest.raises(velocity.ConsistencyError, match="cannot mix these consistency levels"):

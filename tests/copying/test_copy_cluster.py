@@ -37,7 +37,7 @@ def test_the_directory_of_a_node_is_rejected(cluster, tmp_path):
         velocity.copy(tmp_path / "n3", target)
 
 
-def test_levels_that_a_cluster_treats_differently(cluster, caplog):
+def test_levels_that_a_cluster_treats_differently(cluster):
     node = cluster.addresses["n1"]
     with velocity.open() as source:
         fill(source)
@@ -46,7 +46,11 @@ def test_levels_that_a_cluster_treats_differently(cluster, caplog):
         assert list(cluster.nodes["n1"]) == []
         velocity.copy(source, node, collections=["things"], consistency="eventual")
         velocity.copy(source, node, collections=["users"])
-        assert "new modification times" in caplog.text and "one node only" in caplog.text
+        users = cluster.nodes["n2"]["users"]
+        assert users.consistency == "strong" and len(users) == len(source["users"])
+        source.create_collection("cache")
+        velocity.copy(source, node, collections=["cache"], consistency="local")
+        assert "cache" in cluster.nodes["n1"] and "cache" not in cluster.nodes["n2"]
         expected = list(map(repr, source["things"].scan()))
         eventually(lambda: list(map(repr, cluster.nodes["n2"]["things"].scan())) == expected)
         assert MARKER not in cluster.nodes["n2"]

@@ -45,7 +45,7 @@ def test_one_wrong_clock_changes_no_expiry(site, role, error):
     for seconds in error, 0:
         site.tell(wrong, seconds)
         with site.connect(wrong) as db:  # a local collection shows the node's own clock
-            local = db.create_collection(f"local{seconds}")
+            local = db.create_collection(f"local{seconds}", consistency="local")
             local.put("a", {})
             ahead = local["a"].modified - datetime.now(UTC)
             assert round(ahead.total_seconds() / DAY) == seconds / DAY

@@ -18,23 +18,14 @@ def wait_for_addresses(site):
     eventually(lambda: {each.node_id: each.address for each in site.members()} == expected, 0.1)
 
 
-def test_five_voters_survive_two_failures(site):
+def test_five_nodes_survive_two_failures(site):
     [settings] = section("Sizing")
     site.start(*NODES, "n4", "n5")
-    site.execute(settings)
     site.verify(voters=5)
     site.kill("n1", "n2")
     site.note("after")
-
-
-def test_replicating_collections_by_default(site):
-    [settings] = section("Replicating collections by default")
-    site.start()
-    site.verify()
-    site.execute(settings)
-    site.execute("velocity put users ada {} --connect 10.0.0.2:7101")
-    site.kill("n2")
-    assert "ada" in site.contents("n3", "users")
+    site.execute(settings.replace("10.0.0.1", "10.0.0.3"))
+    eventually(lambda: sum(each.role != "learner" for each in site.members()) == 3, 0.1)
 
 
 def test_static_bootstrap_rejoins_and_changes_to_join(site):
@@ -56,10 +47,14 @@ def test_converting_a_single_node(site):
     velocity.restore(site.directory / "n1/all.vdb", site.data("n1"))
     with velocity.open(site.data("n1")) as single:
         versions = [single["notes"].put("single", {}) for _ in range(3)]
+        for name in ("users", "cache"):
+            single.create_collection(name).put("a", {})
     site.execute(init)
     site.start()
     site.verify("single")
     assert site.contents("n3", "notes")["single"] == (versions[-1], {})
+    with site.connect("n3") as db:
+        assert "a" in db["users"] and "cache" not in db
     site.stop("n1")
     with velocity.open(site.data("n1")) as db, pytest.raises(velocity.ReadOnlyError):
         db["notes"].put("offline", {})
@@ -82,7 +77,7 @@ def test_changing_all_addresses_at_once(site):
 
 
 def test_changing_settings_node_by_node(site):
-    (site.directory / "node.toml").write_text('default_consistency = "strong"')
+    (site.directory / "node.toml").write_text('default_consistency = "quorum"')
     site.start()
     for name in NODES:
         site.stop(name)
@@ -94,6 +89,6 @@ def test_changing_settings_node_by_node(site):
     with site.connect("n1") as db:
         own = db.config.cluster
         assert (own.election_timeout, own.advertise, len(own.seeds)) == (1.5, own.listen, 2)
-        eventually(lambda: db.cluster.settings()["default_consistency"] == "strong")
+        eventually(lambda: db.cluster.settings()["default_consistency"] == "quorum")
     site.kill(site.leader())
     site.note("after")

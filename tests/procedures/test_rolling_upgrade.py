@@ -130,6 +130,29 @@ def test_an_upgrade_under_queue_traffic_is_rolled_back_halfway_and_then_complete
             assert not ALARM.search(nodes.log(name))
 
 
+def test_the_defaults_of_the_old_release_count_as_unset(tmp_path):
+    with Deployment(tmp_path, 5) as nodes:
+        nodes.start(program=OLD)
+        with nodes.connect("n1") as db:
+            retried(lambda: db.create_collection("cache", if_not_exists=True))
+        for name in nodes.addresses:
+            nodes.stop(name)
+            nodes.start(name)
+            if name == "n1":
+                with nodes.connect("n1") as db:
+                    orders = retried(lambda: db.create_collection("orders", if_not_exists=True))
+                    assert (db["cache"].consistency, orders.consistency) == ("local", "strong")
+                    with pytest.raises(velocity.ConfigError, match="Upgrade .*n2.* first"):
+                        retried(lambda: db.cluster.configure(default_consistency="local"))
+        nodes.wait_for_voters(5)
+        with nodes.connect("n2") as db:
+            retried(lambda: db.cluster.configure(default_consistency="local"))
+            assert db.create_collection("own").consistency == "local"
+        nodes.stop("n3")
+        nodes.start("n3", program=OLD)
+        nodes.wait_until_replicas_agree()
+
+
 def new_sequences(db):
     """Return the sequence numbers of three new changes."""
     with db["orders"].watch() as changes:

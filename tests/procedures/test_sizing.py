@@ -13,7 +13,9 @@ pytestmark = pytest.mark.slow
 
 @contextlib.contextmanager
 def deployed(directory, size, voters):
-    (directory / "node.toml").write_text(f"replication_factor = {voters}\n")
+    """By default, all nodes vote."""
+    setting = "" if voters == size else f"replication_factor = {voters}\n"
+    (directory / "node.toml").write_text(setting)
     with Deployment(directory, size) as nodes:
         nodes.flags = dict.fromkeys(nodes.addresses, ["--config", "node.toml"])
         nodes.start()

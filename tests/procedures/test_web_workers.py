@@ -90,7 +90,7 @@ def test_fork_of_an_embedded_node_must_connect(tmp_path):
         db = cluster.nodes["n1"]
         jobs = db.create_collection("jobs", consistency="strong")
         events = db.create_collection("events", consistency="eventual")
-        local = db.create_collection("local")
+        local = db.create_collection("local", consistency="local")
         jobs.put("parent", {})
 
         def connect():

@@ -85,7 +85,8 @@ def check_replicas_and_queues(nodes, manifest):
     eventually(lambda: [each.status for each in cluster.check()] == ["ok"] * 3, every=0.05)
     for node, db in nodes.items():
         for name, value in manifest.get("cluster settings", {}).items():
-            assert db.cluster.settings()[name] == value, node
+            unset = (name, value) == ("replication_factor", 3)  # the default of that release
+            assert db.cluster.settings()[name] == (None if unset else value), node
         for key, checks in QUEUE_CHECKS.items():
             if key in manifest:
                 check = checks.check_and_work if node == "n3" else checks.check_state

@@ -171,15 +171,6 @@ def warn_outside_transaction(name: str) -> None:
     )
 
 
-def warn_of_local_default(name: str) -> None:
-    """Warn a cluster's client of a new local collection, also if the library has created it."""
-    warn_application(
-        f"created collection {name!r} with the default consistency level 'local', so it exists on "
-        "one node only and disappears at failover. Create it with consistency='strong' to "
-        "replicate it, or with consistency='local' if that is intended"
-    )
-
-
 class Absent:
     """An attribute that users of other libraries expect. Its AttributeError has a remedy.
 

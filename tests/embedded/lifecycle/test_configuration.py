@@ -13,12 +13,12 @@ ALLOWED_MODES = ("memory-only", "memory-first", "hybrid", "persistent")
 def test_defaults():
     config = Config(data_dir="data/")
     assert config.storage_mode is StorageMode.MEMORY_FIRST
-    assert config.default_consistency is Consistency.LOCAL
+    assert config.default_consistency is None
     assert config.cache_size == 100
     assert config.max_memory is None
     assert config.sync_writes is False
     assert config.flush_interval == 0.05
-    assert config.replication_factor == 3
+    assert config.replication_factor is None
     assert config.quorum_size is None
     assert config.cluster is None
 

@@ -31,6 +31,7 @@ INVALID = [
         {"quorum_size": 3, "replication_factor": 2},
         r"quorum_size .*1 to replication_factor \(2\), got 3",
     ),
+    ({"quorum_size": 4}, r"quorum_size .*replication_factor \(3 if it is not set\), got 4"),
     ({"cluster": {"node_id": "n1"}}, "cluster:.*missing .* 'listen'"),
     ({"cache_siz": 5}, "unknown setting 'cache_siz'. Did you mean 'cache_size'"),
     ({"self": 5}, "unknown setting 'self'"),

@@ -49,6 +49,8 @@ class Cluster:
     def settings(self) -> dict[str, Any]:
         """Return the cluster's `replication_factor`, `quorum_size` and `default_consistency`.
 
+        A setting that has its default is None.
+
         Raises:
             UnavailableError: A majority of the nodes is not available.
         """
@@ -59,6 +61,7 @@ class Cluster:
 
         Args:
             **settings: New values of `replication_factor`, `quorum_size` or `default_consistency`.
+                None restores the default.
 
         Raises:
             ConfigError: A name or value is invalid.

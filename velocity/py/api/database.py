@@ -239,7 +239,8 @@ class VelocityDB:
                 `{"fields": {"name": "string"}}`. A dict without `fields` validates nothing. None
                 allows any fields.
             consistency: The collection's consistency level, which cannot be changed later. None
-                selects the database's `default_consistency`.
+                selects the database's `default_consistency`, or without one `"strong"` in a cluster
+                and `"local"` elsewhere.
             if_not_exists: Return the collection if it already exists, instead of raising an error.
             shard: On a sharded MongoDB, spread the documents over all shards. False keeps them on
                 one, which suits queues. Other backends record False for `velocity.copy`, also in

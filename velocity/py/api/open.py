@@ -20,13 +20,13 @@ def open(
     data_dir: str | bytes | os.PathLike[str] | None = None,
     *,
     storage_mode: StorageMode | ModeName = _BY_DIRECTORY,
-    default_consistency: Consistency | str = Consistency.LOCAL,
+    default_consistency: Consistency | str | None = None,
     cache_size: float | str = CACHE_SIZE,
     max_memory: int | str | None = None,
     evict: bool = False,
     sync_writes: bool = False,
     flush_interval: float = 0.05,
-    replication_factor: int = 3,
+    replication_factor: int | None = None,
     quorum_size: int | None = None,
     cluster: ClusterConfig | Mapping[str, Any] | None = None,
     create: bool = True,
@@ -52,13 +52,14 @@ def open(
         storage_mode: `"memory-only"`, `"memory-first"`, `"hybrid"` or `"persistent"`. The default
             is `"memory-first"` with a data directory, and `"memory-only"` without one. `"hybrid"`
             reloads its cache after a restart, and `"persistent"` starts it empty.
-        default_consistency: The consistency level of new collections that do not specify one.
+        default_consistency: The consistency level of new collections that do not specify one. None
+            means `"strong"` in a cluster, and `"local"` elsewhere.
         cache_size: The cache of `hybrid`, `persistent` and `read_only`, in MiB or as `"2GiB"`.
         max_memory: The memory limit of `memory-only` and `memory-first`, in bytes or as `"64MB"`.
         evict: In an in-memory database, evict the least used documents at `max_memory`.
         sync_writes: Return from a write only after fsync, so that it survives a power failure.
         flush_interval: Seconds of writes that a power failure can lose.
-        replication_factor: The number of replicas in a cluster.
+        replication_factor: The number of voting nodes in a cluster. None means up to five.
         quorum_size: The size of a quorum in a cluster. None means a majority.
         cluster: The settings that make this process a node of a cluster.
         create: Create the database if it does not exist.

@@ -11,7 +11,7 @@ import os
 import shutil
 import stat
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager, nullcontext, suppress
 from contextvars import ContextVar
 from typing import Any
@@ -210,18 +210,27 @@ def create_collections(
 
 @contextmanager
 def building(
-    chain: Chain, path: str, progress: Progress | None = None, replica: bool = False
+    chain: Chain,
+    path: str,
+    progress: Progress | None = None,
+    replica: bool = False,
+    levels: Mapping[str, int] = {},
 ) -> Iterator[tuple[Engine, int]]:
     """Build a database in `path`, yield its engine and its number of documents, and verify it.
 
     A `replica` keeps the numbers of the collections, by which Raft entries name them, and the
     documents that have expired by this machine's clock, which later entries may still change.
+    `levels` replace the consistency levels of the collections with these names.
     """
     make_directory(path)
     last = chain[-1][1]
     engine = Engine(path, bounded=True, cache_size=budget(CACHE, 8), deterministic=replica)
     with closing(engine), fixed_time(1) if replica else nullcontext():
-        collections = create_collections(engine, last.collections(), keep_numbers=replica)
+        listed = [
+            (number, name, levels.get(name, level), metadata)
+            for number, name, level, metadata in last.collections()
+        ]
+        collections = create_collections(engine, listed, keep_numbers=replica)
         _load([reader for _, reader in chain], engine, collections, progress)
         expected = last.summary["documents"]
         documents, expired = _counts(engine, expected)

@@ -18,7 +18,6 @@ from velocity._core.errors import (
 )
 from velocity._core.foreign import Default
 from velocity._core.limits import remaining, timeout_error
-from velocity._core.usage import advisory, warn_of_local_default
 from velocity.py.api.backend import Admin, Backend, Capabilities, Op
 from velocity.py.api.cluster import Cluster
 from velocity.py.api.collection import Collection
@@ -37,7 +36,6 @@ from velocity.py.config.cluster import ClusterConfig
 from velocity.py.config.settings import NAME_LEASE, Config
 from velocity.py.config.tls import endpoint_of
 from velocity.py.records.change_event import ChangeEvent
-from velocity.py.records.enums import Consistency
 from velocity.py.records.results import Health, Stats, known_fields
 from velocity.py.rpc.backend import RpcBackend, RpcCollection, named_ops
 from velocity.py.rpc.mixed_calls import MIXED, converted, is_mixed, needs_conversion
@@ -51,7 +49,6 @@ from velocity.py.wire.values import encoded
 
 if TYPE_CHECKING:
     from velocity.py.api.queue.store import JobStore
-    from velocity.py.schema.definition import Schema
     from velocity.py.tls.endpoint import TLSEndpoint
 
 
@@ -185,22 +182,6 @@ class RemoteBackend(RpcBackend):
         handle = RemoteCollection(self, name, self.call("collection", None, name))
         handle._lease_end = start + NAME_LEASE
         return handle
-
-    def create_collection(
-        self,
-        name: str,
-        schema: Schema | None,
-        level: Consistency | None,
-        native_types: bool = False,
-        shard: bool = True,
-    ) -> bool:
-        created = super().create_collection(name, schema, level, native_types, shard)
-        server = self.pool._cluster.known
-        if created and level is None and server is not None and server.is_node:
-            with advisory():
-                if self.collection(name).consistency is Consistency.LOCAL:
-                    warn_of_local_default(name)
-        return created
 
     def watch(
         self,

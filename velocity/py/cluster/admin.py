@@ -9,9 +9,10 @@ from velocity._core.waiting import steady_clock
 from velocity.py.cluster import replicas
 from velocity.py.cluster.node.lifecycle import ManagedNode
 from velocity.py.cluster.node.peers import SUSPECT_AFTER
-from velocity.py.cluster.node.settings import changed
+from velocity.py.cluster.node.settings import changed, check_recordable
 from velocity.py.cluster.node.transport import PeerRejectedError
-from velocity.py.cluster.raft.settings import Settings, is_valid, settings_of
+from velocity.py.cluster.raft.placeholders import Settings, unpack_settings
+from velocity.py.cluster.raft.settings import is_valid, settings_of
 from velocity.py.cluster.state.fences import FENCE
 from velocity.py.config.cluster import checked_name
 from velocity.py.rpc.deadline import bounded
@@ -55,14 +56,16 @@ class ClusterAdmin:
         return [member._to_wire() for member in found]
 
     def settings(self) -> Settings:
-        self._node.read_barrier(self._timeout)
-        return dict(settings_of(self._node.replica.members) or self._node.peers.info["settings"])
+        node = self._node
+        node.read_barrier(self._timeout)
+        return dict(settings_of(node.replica.members) or unpack_settings(node.peers.info))
 
     def configure(self, changes: dict[str, Any]) -> Settings:
         """Change the cluster's settings, and return all of them once that is applied."""
         node, deadline = self._node, steady_clock() + bounded(self._timeout)
         wanted = changed(self.settings(), changes)
         changes = {name: wanted[name] for name in changes}
+        check_recordable(node.members, changes)
         if (changes.get("quorum_size") or 0) > len(node.members.all):
             raise ConfigError(
                 f"quorum_size must be at most the number of members ({len(node.members.all)}), got "

@@ -28,7 +28,7 @@ from velocity.py.cluster.router import ConsistencyRouter
 from velocity.py.cluster.upkeep import Upkeep
 from velocity.py.cluster.writes.steps import prepare_index, prepare_schema
 from velocity.py.config.cluster import ClusterConfig
-from velocity.py.config.settings import Config
+from velocity.py.config.settings import VOTERS_FEW, Config
 from velocity.py.runtime.threads import in_greenlet
 from velocity.py.server.clients import NodeHooks
 from velocity.py.server.serving import Server
@@ -175,8 +175,8 @@ def _checked(config: Config) -> tuple[ClusterConfig, str]:
             "a cluster node cannot run under gevent or eventlet. Start it with "
             "`velocity serve`, and use velocity.connect here"
         )
-    founders = len(cluster.names) if cluster.join is None else config.replication_factor
-    voters = min(config.replication_factor, founders)
+    factor = config.replication_factor or VOTERS_FEW
+    voters = min(factor, len(cluster.names)) if cluster.join is None else factor
     if config.quorum_size is not None and config.quorum_size > voters:
         raise ConfigError(
             f"quorum_size must be at most the initial number of voters ({voters}), got "

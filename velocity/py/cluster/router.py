@@ -208,7 +208,7 @@ class ConsistencyRouter(EmbeddedBackend):
         )
 
     def _default_level(self) -> Consistency:
-        own = self._config.default_consistency
+        own = self._config.default_consistency or Consistency.STRONG
         return Consistency(in_effect(self.node.members, "default_consistency", own))
 
     @property

@@ -31,6 +31,7 @@ else:
 
 FLUSH_INTERVAL_MAX = 86_400.0  # seconds: a day
 REPLICAS_MAX = 99
+VOTERS_FEW, VOTERS_MANY = 3, 5  # the numbers of voters without a replication_factor
 MEGABYTE = 1 << 20
 HISTORY_SIZE = 32 * MEGABYTE
 HISTORY_AGE = 86_400.0  # seconds
@@ -212,7 +213,7 @@ class Config:
             `"hybrid"` reloads its cache after a restart, and `"persistent"` starts it empty.
         default_consistency: Consistency level of collections that are created without one:
             `"local"`, `"eventual"`, `"quorum"` or `"strong"`, or a `Consistency`. Default:
-            `"local"`.
+            `None`, which means `"strong"` in a cluster and `"local"` elsewhere.
         cache_size: Size of the document cache in `hybrid` and `persistent` mode, in MiB or as
             a size string. Default: 100, or 1/8 of a container's memory limit if that is less.
             Any other value also limits the cache of a read-only process in `memory-first` mode.
@@ -226,10 +227,11 @@ class Config:
         flush_interval: Seconds between syncs of the write-ahead log, at most 86,400. A power
             failure loses at most the writes of this interval. Default: 0.05.
         replication_factor: Number of voting nodes in a cluster, from 1 to 99. Further nodes
-            replicate all data but do not vote. Default: 3.
+            replicate all data but do not vote. Default: `None`, which means 5 in a cluster of five
+            or more nodes, and otherwise 3.
         quorum_size: Number of nodes that must acknowledge a write to a `quorum` collection, at most
-            `replication_factor`. A write always waits for at least a majority. Default: `None`, a
-            majority.
+            `replication_factor`, or 3 without one. A write always waits for at least a majority.
+            Default: `None`, a majority.
         cluster: A `ClusterConfig`, or a dict of its arguments, which makes this process a cluster
             node. Requires a `data_dir`, and excludes `share` and `read_only`. Default: `None`.
         create: Create the database if it does not exist. If `False`, opening a missing database
@@ -272,12 +274,12 @@ class Config:
     # Add new fields at the end: programs match a Config by position.
     data_dir: str | None
     storage_mode: StorageMode
-    default_consistency: Consistency
+    default_consistency: Consistency | None
     cache_size: float
     max_memory: int | None
     sync_writes: bool
     flush_interval: float
-    replication_factor: int
+    replication_factor: int | None
     quorum_size: int | None
     cluster: ClusterConfig | None
     create: bool
@@ -302,13 +304,13 @@ class Config:
         data_dir: str | bytes | os.PathLike[str] | None = None,
         *,
         storage_mode: StorageMode | ModeName = _BY_DIRECTORY,
-        default_consistency: Consistency | str = Consistency.LOCAL,
+        default_consistency: Consistency | str | None = None,
         cache_size: float | str = CACHE_SIZE,
         max_memory: int | str | None = None,
         evict: bool = False,
         sync_writes: bool = False,
         flush_interval: float = 0.05,
-        replication_factor: int = 3,
+        replication_factor: int | None = None,
         quorum_size: int | None = None,
         cluster: ClusterConfig | Mapping[str, Any] | None = None,
         create: bool = True,
@@ -340,17 +342,22 @@ class Config:
         if storage_mode is _BY_DIRECTORY:
             storage_mode = StorageMode.MEMORY_FIRST if directory else StorageMode.MEMORY_ONLY
         mode = _enum(StorageMode, "storage_mode", storage_mode)
-        replicas = f"an integer from 1 to {REPLICAS_MAX}"
-        replication_factor = _integer(
-            "replication_factor", replication_factor, REPLICAS_MAX, replicas
-        )
+        if default_consistency is not None:
+            default_consistency = consistency_setting("default_consistency", default_consistency)
+        if replication_factor is not None:
+            allowed = f"None or an integer from 1 to {REPLICAS_MAX}"
+            replication_factor = _integer(
+                "replication_factor", replication_factor, REPLICAS_MAX, allowed
+            )
         if quorum_size is not None:
-            allowed = f"None or an integer from 1 to replication_factor ({replication_factor})"
-            quorum_size = _integer("quorum_size", quorum_size, replication_factor, allowed)
+            voters = replication_factor or VOTERS_FEW
+            limit = replication_factor or f"{voters} if it is not set"
+            allowed = f"None or an integer from 1 to replication_factor ({limit})"
+            quorum_size = _integer("quorum_size", quorum_size, voters, allowed)
         settings = {
             "data_dir": directory,
             "storage_mode": mode,
-            "default_consistency": consistency_setting("default_consistency", default_consistency),
+            "default_consistency": default_consistency,
             "cache_size": _cache_size(cache_size),
             "max_memory": _memory_limit("max_memory", max_memory),
             "evict": flag_setting("evict", evict),

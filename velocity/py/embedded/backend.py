@@ -199,7 +199,7 @@ class EmbeddedBackend(Backend):
         shard: bool = True,
     ) -> bool:
         reject_copy_name(name)
-        level = level or self._config.default_consistency
+        level = level or self._config.default_consistency or Consistency.LOCAL
         metadata = pack_definition(evolve.first_metadata(schema, native_types, shard))
         return self.engine.create_collection(name, level._level, metadata)
 

@@ -306,7 +306,8 @@ class StorageBackend(Storage, Backend):
         definitions.check_supported(self, metadata)
         with self._stages.stage() as stage:
             stage.collection(name, pack_definition(metadata))  # validates both
-        return (level or self._config.default_consistency)._level, pack_definition(metadata)
+        level = level or self._config.default_consistency or Consistency.LOCAL
+        return level._level, pack_definition(metadata)
 
     def drop_collection(self, name: str) -> None:
         """Drop a collection and its documents.

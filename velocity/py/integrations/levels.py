@@ -7,7 +7,7 @@ from velocity.py.api.definitions.replication import is_unreplicated
 def strong_collection(db: velocity.VelocityDB, name: str) -> velocity.Collection:
     """Return a collection that all processes share, and create it if it does not exist.
 
-    An import gives a collection the default level, `local`. That suffices outside a cluster.
+    Outside a cluster, an import gives a collection the level `local`, which suffices there.
     """
     try:
         return db.create_collection(

@@ -40,12 +40,13 @@ from velocity.py.cluster.raft.consensus import Consensus
 from velocity.py.cluster.raft.entries import CallBatch, unpack, with_time
 from velocity.py.cluster.raft.log import RaftLog
 from velocity.py.cluster.raft.members import Members
-from velocity.py.cluster.raft.settings import Settings
+from velocity.py.cluster.raft.placeholders import Settings
 from velocity.py.cluster.raft.timing import timing_for
 from velocity.py.cluster.raft.versions import check_version
 from velocity.py.cluster.state.machine import DocumentStateMachine
 from velocity.py.cluster.state.replica import Reply
 from velocity.py.config.cluster import ClusterConfig, holder_of
+from velocity.py.config.settings import VOTERS_FEW
 from velocity.py.runtime.threads import no_op
 from velocity.py.values.clock import commit_time
 
@@ -68,7 +69,8 @@ class Node(NodePeering, NodeAdministration):
         """
         super().__init__()
         self.grants: Grants = lambda: None  # the backend sets it
-        self.name, voters = cluster.node_id, shared["replication_factor"]
+        # Founders of every release must begin with the same voters. The leader adds further ones.
+        self.name, voters = cluster.node_id, shared["replication_factor"] or VOTERS_FEW
         initial = Members(cluster.names[:voters], cluster.names[voters:])
         members, start = (initial, 1) if cluster.join is None else (Members(), 0)
         self._helper_wakeup, self._stopping = Wait(), threading.Event()

@@ -8,7 +8,8 @@ from typing import Any
 from velocity._core.errors import ConfigError
 from velocity.py.cluster.node.transport import PeerRejectedError
 from velocity.py.cluster.raft.members import Members
-from velocity.py.cluster.raft.settings import Settings, is_valid
+from velocity.py.cluster.raft.placeholders import Settings, pack_settings
+from velocity.py.cluster.raft.settings import is_valid
 from velocity.py.cluster.raft.versions import SPEAKS, VERSION
 from velocity.py.config.cluster import ClusterConfig, Member
 from velocity.py.wire.addresses import address_of
@@ -43,7 +44,7 @@ class Peers:
             "metadata": dict(cluster.metadata),
             "directory": directory,
             "speaks": SPEAKS,
-            "settings": settings,
+            **pack_settings(settings),
         }
         self._committed, self._applied, self._clock = committed, applied, clock
         self._started = clock()

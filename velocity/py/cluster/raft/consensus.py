@@ -44,7 +44,7 @@ class Consensus(SyncObjAdapter):
     Args:
         send: Sends a message to a peer. Messages may be lost, delayed, duplicated or reordered.
         clock: A monotonic clock that also advances while the machine is suspended.
-        max_voters: The maximum number of voters. Further members are learners.
+        max_voters: This node's `replication_factor` (membership.py).
         stamp: Returns a proposal with the current time, given the seconds until its deadline. The
             leader calls it for each one.
     """
@@ -60,7 +60,7 @@ class Consensus(SyncObjAdapter):
         clock: Callable[[], float],
         rng: random.Random,
         timing: type[Timing] = Timing,
-        max_voters: int = 3,
+        max_voters: int | None = 3,
         stamp: Callable[[bytes, float], bytes] = lambda data, remaining: data,
     ) -> None:
         super().__init__(name, log, clock, rng, timing)
@@ -82,7 +82,7 @@ class Consensus(SyncObjAdapter):
         self.active_members: tuple[int, Members] | None = None
         self.update_peers()
 
-    def _create_components(self, max_voters: int) -> None:
+    def _create_components(self, max_voters: int | None) -> None:
         election, read_index, snapshots, membership, applier, divergence = self.component_types
         self.election = election(self)
         self.read_index = read_index(self)

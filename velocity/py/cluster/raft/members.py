@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
+from velocity.py.cluster.raft.placeholders import pack_settings, unpack_settings
 from velocity.py.cluster.raft.versions import VERSION
 from velocity.py.wire.values import decoded, encoded
 
@@ -63,14 +64,14 @@ class Members(NamedTuple):
             "about": dict(self.info),
             "cluster": self.cluster,
             "version": self.version,
-            **({"settings": dict(self.settings)} if self.settings else {}),
+            **(pack_settings(self.settings) if self.settings else {}),
             **({"agreed": dict(self.agreed)} if self.agreed else {}),
         }
 
     @staticmethod
     def from_dict(data: Mapping[str, Any]) -> Members:
         voters, learners, left = (tuple(data[name]) for name in ("voters", "learners", "left"))
-        rest = data["about"], data["cluster"], data["version"], data.get("settings", {})
+        rest = data["about"], data["cluster"], data["version"], unpack_settings(data)
         return Members(voters, learners, left, *rest, data.get("agreed", {}))
 
     def directory_of(self, name: str) -> int | None:

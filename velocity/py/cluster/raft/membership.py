@@ -1,7 +1,7 @@
 """Membership changes (one server at a time) and leadership transfer.
 
-At most `replication_factor` members vote. When a voter is removed or fails, the leader promotes the
-next learner that has caught up.
+At most `replication_factor` members vote, or without it three or five. When a voter is removed or
+fails, the leader promotes the next learner that has caught up.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from velocity.py.cluster.raft.members import Members, pack_members
 from velocity.py.cluster.raft.messages import Kind, Message
 from velocity.py.cluster.raft.settings import settings_of, with_changes, with_settings
 from velocity.py.cluster.raft.versions import VERSION
+from velocity.py.config.settings import VOTERS_FEW, VOTERS_MANY
 
 if TYPE_CHECKING:
     from velocity.py.cluster.raft.consensus import Consensus
@@ -24,16 +25,10 @@ REPLACE_AFTER = 2  # election timeouts for which a member must be silent before 
 
 
 class Membership:
-    def __init__(self, consensus: Consensus, max_voters: int) -> None:
+    def __init__(self, consensus: Consensus, max_voters: int | None) -> None:
         self.c, self._own_max_voters = consensus, max_voters
         self.last_heard: dict[str, float] = {}  # time of the last message from each peer
         self.node_info: dict[str, dict[str, Any]] = {}  # from each node's handshake
-
-    @property
-    def max_voters(self) -> int:
-        """The cluster's replication factor, or this node's until the members have reported."""
-        settings = settings_of(self.c.log.latest_members()[1])
-        return int(settings.get("replication_factor", self._own_max_voters))
 
     def on_role_change(self) -> None:
         self.role_since = self.last_check = self.c.clock()
@@ -186,16 +181,28 @@ class Membership:
             self.commit_history.append((now, self.last_commit))
 
     def _balance_voters(self, members: Members) -> None:
-        """Keep `max_voters` voters, replacing failed ones with learners that have caught up."""
+        """Keep the number of voters, replacing failed ones with learners that have caught up."""
         voters = [name for name in members.voters if name != self.c.name]
         failed = [name for name in voters if self._has_failed(name)]
         ready = [name for name in members.learners if self._is_caught_up(name)]
-        if ready and len(members.voters) < self.max_voters:
+        max_voters = self._max_voters(members, len(ready))
+        if ready and len(members.voters) < max_voters:
             self.change("voter", ready[0])
-        elif len(members.voters) > self.max_voters or (ready and failed):
+        elif len(members.voters) > max_voters or (ready and failed):
             demoted = (failed or voters)[-1]
             if self._can_remove(demoted, members):
                 self.change("learner", demoted)
+
+    def _max_voters(self, members: Members, ready: int) -> int:
+        """Return the cluster's replication factor, or this node's until the members have reported.
+
+        Without one, a fourth voter is added only on the way to five, since it tolerates no further
+        failure. Of two members both vote, so that an acknowledged write is on two disks.
+        """
+        voters = len(members.voters)
+        candidates = len(members.all) if voters > VOTERS_FEW else voters + ready
+        factor: int | None = settings_of(members).get("replication_factor", self._own_max_voters)
+        return factor or (VOTERS_MANY if candidates >= VOTERS_MANY else VOTERS_FEW)
 
     # --- follower status ---
 

@@ -1,19 +1,17 @@
 """The settings that belong to a cluster rather than to a node.
 
 Each node reports its own values in its info, and the configuration records those of the cluster.
-A node cannot tell a default from a forgotten setting, so its defaults never change the recorded
-values.
+A node cannot tell a default from a forgotten setting, so `None` never changes a recorded value.
 """
 
 from collections import Counter
-from collections.abc import Mapping
 from typing import Any
 
 from velocity.py.cluster.raft.members import Members
+from velocity.py.cluster.raft.placeholders import PLACEHOLDERS, Settings, unpack_settings
+from velocity.py.config.settings import VOTERS_FEW, VOTERS_MANY
 
-Settings = Mapping[str, Any]
-
-DEFAULTS: Settings = {"replication_factor": 3, "quorum_size": None, "default_consistency": "local"}
+DEFAULTS: Settings = dict.fromkeys(["replication_factor", "quorum_size", "default_consistency"])
 _LEVELS = "local", "eventual", "quorum", "strong"
 
 
@@ -22,23 +20,24 @@ def is_valid(settings: Any) -> bool:
     if not isinstance(settings, dict) or not settings.keys() >= DEFAULTS.keys():
         return False
     factor, quorum, level = (settings[name] for name in DEFAULTS)
-    least = 1 if quorum is None else quorum
-    return type(factor) is type(least) is int and 1 <= least <= factor and level in _LEVELS
+    least, most = 1 if quorum is None else quorum, VOTERS_FEW if factor is None else factor
+    return type(most) is type(least) is int and 1 <= least <= most and level in (None, *_LEVELS)
 
 
 def settings_of(members: Members) -> Settings:
     """Return the recorded settings, or else those of most members. Empty if none has reported."""
-    if members.settings or not _reported(members, "replication_factor"):
+    if members.settings or not _reported(members, "quorum_size"):
         return members.settings
     found = {name: _most_common(_reported(members, name)) for name in DEFAULTS}
-    least = max(len(members.voters), found["quorum_size"] or 0)
-    return {**found, "replication_factor": max(found["replication_factor"], least)}
+    factor, quorum, voters = found["replication_factor"], found["quorum_size"], len(members.voters)
+    if voters > (factor or VOTERS_MANY) or (quorum or 0) > (factor or VOTERS_FEW):
+        found["replication_factor"] = max(voters, quorum or 0)
+    return found
 
 
 def in_effect(members: Members, name: str, own: Any) -> Any:
-    """Return the cluster's value of a setting, or the node's `own` if that has the default."""
-    value = members.settings.get(name, own)
-    return own if value == DEFAULTS[name] else value
+    """Return the cluster's value of a setting, or the node's `own` if the cluster has none."""
+    return members.settings.get(name) or own
 
 
 def with_settings(before: Members, members: Members) -> Members:
@@ -51,7 +50,10 @@ def with_settings(before: Members, members: Members) -> Members:
         return members._replace(settings=settings_of(members), agreed=_unanimous(started))
     if members == before:
         return members
-    earlier, now = {**before.agreed, **_unanimous(before)}, _unanimous(members)
+    # In a configuration of 0.4.0, an agreed value may be a placeholder.
+    unset = {name for name in PLACEHOLDERS if members.settings[name] is None}
+    agreed = dict(before.agreed.items() - {(name, PLACEHOLDERS[name]) for name in unset})
+    earlier, now = {**agreed, **_unanimous(before)}, _unanimous(members)
     changes = dict(now.items() - earlier.items() - DEFAULTS.items())
     members = members._replace(agreed={**earlier, **now})
     return with_changes(members, changes) if changes else members
@@ -74,11 +76,10 @@ def settings_alert(members: Members) -> str | None:
             f"number of members ({len(members.all)}). Add nodes, or lower it with "
             "`velocity cluster settings`"
         )
-    unspecified = dict(_unanimous(members).items() & DEFAULTS.items())
     differences = [
         f"{node} has {name}={own[name]!r}, but the cluster has {value!r}"
         for name, value in settings_of(members).items()
-        if name not in unspecified
+        if any(_reported(members, name))
         for node in members.all
         if (own := _own(members, node)).get(name, value) != value
     ]
@@ -91,8 +92,11 @@ def settings_alert(members: Members) -> str | None:
 
 
 def _own(members: Members, node: str) -> Settings:
-    own: Settings = members.info.get(node, {}).get("settings", {})
-    return own
+    """Return a member's own values, without those that a node of 0.4.0 may not have specified."""
+    info = members.info.get(node, {})
+    unknown = () if "explicit" in info else PLACEHOLDERS.items()
+    values = unpack_settings(info)
+    return {name: values[name] for name in values if (name, info["settings"][name]) not in unknown}
 
 
 def _reported(members: Members, name: str) -> Counter[Any]:
@@ -109,9 +113,9 @@ def _unanimous(members: Members) -> Settings:
 
 
 def _most_common(counts: Counter[Any]) -> Any:
-    """The stronger value wins a tie."""
+    """The stronger value wins a tie, and any value wins it against `None`."""
 
     def rank(value: Any) -> tuple[int, int]:
-        return counts[value], _LEVELS.index(value) if value in _LEVELS else value or 0
+        return counts[value], _LEVELS.index(value) if value in _LEVELS else value or -1
 
-    return max(counts, key=rank)
+    return max(counts, key=rank, default=None)

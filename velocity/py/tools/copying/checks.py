@@ -15,7 +15,6 @@ from velocity._core.errors import (
     PermissionDeniedError,
     SchemaError,
 )
-from velocity._core.loggers import logger
 from velocity._core.suggestions import similar
 from velocity.py.api.backend import Backend
 from velocity.py.api.collection import Collection
@@ -42,7 +41,6 @@ if TYPE_CHECKING:
     from velocity.py.mongodb.backend import MongoBackend
 
 
-STRONG_OPTION = "consistency='strong'"  # an argument of a log record, which the command replaces
 _EXCLUDE = "or leave the collection out of the copy"
 _OVERWRITE = "Drop it there, leave it out of the copy, or pass overwrite=True to replace it"
 
@@ -243,19 +241,3 @@ def _written_after(collection: Collection, horizon: int, saved: Checkpoint | Non
                     return event.id
             return None
     return next((each.id for each in collection.scan() if is_later(each)), None)
-
-
-def warn_of_level(target: VelocityDB, name: str, definition: Definition) -> None:
-    if not keeps_modified(target, definition):
-        logger.warning(
-            "collection %r has consistency level 'eventual', so the cluster assigns new "
-            "modification times to its documents",
-            name,
-        )
-    elif definition.level is Consistency.LOCAL and is_node(target):
-        logger.warning(
-            "collection %r has consistency level 'local', so it is copied to one node only. To "
-            "replicate it, copy with %s",
-            name,
-            STRONG_OPTION,
-        )

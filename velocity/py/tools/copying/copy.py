@@ -41,7 +41,8 @@ def copy(
         collections: The names of the collections to copy. None means all.
         unsharded: The names of collections to create with `shard=False`. A collection that is
             unsharded in the source stays so.
-        consistency: The consistency level of all copied collections. None keeps their levels.
+        consistency: The consistency level of all copied collections. None keeps their levels,
+            except that `local` collections become `strong` in a cluster.
         overwrite: Replace the documents and definitions of target collections with the same names,
             and revert what others have written to an unfinished copy.
         follow: Keep applying the source's changes until `stop` is set.

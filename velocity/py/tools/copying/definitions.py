@@ -2,18 +2,22 @@
 
 from velocity._core.errors import SchemaError, UniqueError
 from velocity.py.api.collection import Collection
+from velocity.py.api.database import VelocityDB
 from velocity.py.api.definitions.definition import Definition
 from velocity.py.api.queue.adoption import enable_rules
+from velocity.py.records.enums import Consistency
+from velocity.py.tools.copying.endpoints import is_node
 from velocity.py.tools.copying.options import Options
 from velocity.py.tools.copying.placement import belongs_on_one_shard
 
 
-def definition_of_copy(source: Collection, options: Options) -> Definition:
+def definition_of_copy(source: Collection, target: VelocityDB, options: Options) -> Definition:
     """Return the definition that the copy of a collection must have."""
     own = Definition.of(source)
     is_single = source.name in options.unsharded or belongs_on_one_shard(source.name, own)
     sharded = own.sharded and not is_single
-    return own._replace(level=options.consistency or own.level, sharded=sharded)
+    level = Consistency.STRONG if own.level is Consistency.LOCAL and is_node(target) else own.level
+    return own._replace(level=options.consistency or level, sharded=sharded)
 
 
 def redefine(target: Collection, desired: Definition) -> None:

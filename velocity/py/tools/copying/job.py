@@ -86,7 +86,10 @@ class CopyJob:
         """Follow collections that were created, dropped or redefined. Return whether any were."""
         self.marker.check()
         handles = self._selected()
-        desired = {name: definition_of_copy(each, self.options) for name, each in handles.items()}
+        desired = {
+            name: definition_of_copy(each, self.target, self.options)
+            for name, each in handles.items()
+        }
         changed = [name for name in handles if not self._is_current(handles[name], desired[name])]
         dropped = sorted(self._owned - handles.keys())
         for name in changed:
@@ -135,7 +138,6 @@ class CopyJob:
         for name, source in sources.items():
             if not self.marker.checkpoint(name):
                 checks.check_documents(source, self.target)
-            checks.warn_of_level(self.target, name, desired[name])
         self.marker.claim(list(sources))
         self.refresh_source()
         if self.marker.is_in(self.source):  # two addresses of one server
@@ -252,7 +254,7 @@ class CopyJob:
         for name in sorted(sources.keys() ^ self.mirrors.keys()):
             raise not_verified(name, "it was created or dropped during the copy", follow)
         for name, mirror in self.mirrors.items():
-            desired = definition_of_copy(sources[name], self.options)
+            desired = definition_of_copy(sources[name], self.target, self.options)
             is_same = self._is_current(sources[name], desired)
             if not is_same or not Definition.of(mirror.target).has_rules_of(desired):
                 raise not_verified(name, "its schema or indexes differ", follow)

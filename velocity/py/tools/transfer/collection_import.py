@@ -21,7 +21,6 @@ from velocity.py.tools.transfer.generated_ids import state_directory
 from velocity.py.tools.transfer.importing import import_files
 from velocity.py.tools.transfer.progress import NoProgress
 from velocity.py.tools.transfer.settings import settings_of
-from velocity.py.tools.transfer.target import Define
 
 
 def import_file(
@@ -78,9 +77,6 @@ class _Target:
 
     def open(self) -> VelocityDB:
         return self._db
-
-    def define(self, name: str, define: Define) -> None:
-        define(self._db)
 
     def seed_directory(self) -> str | None:
         if isinstance(self._db._backend, EmbeddedBackend):

@@ -85,7 +85,7 @@ class Destination(Store):
         self.expected.append(name)
 
     def define(self, name: str, define: Define) -> None:
-        self._target.define(name, define)
+        define(self._db)
 
     def reject(self, position: InputPosition, error: Exception) -> None:
         self.flush()

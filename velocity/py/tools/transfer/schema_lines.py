@@ -71,11 +71,11 @@ def create_collection(db: VelocityDB, name: str, line: dict[str, Any], shard: bo
         }
         if name != line["collection"]:
             schema["name"] = name
-    shard = shard and line.get("shard", True)
+    shard, level = shard and line.get("shard", True), line.get("consistency")
     collection = db.create_collection(
         name,
         schema,
-        consistency=line.get("consistency"),
+        consistency=None if level == "local" else level,  # a cluster must replicate it
         if_not_exists=True,
         shard=shard,
         native_types=line.get("native_types"),

@@ -27,9 +27,6 @@ class Target(Protocol):
     def open(self) -> VelocityDB:
         """Return the database, and create it if necessary."""
 
-    def define(self, name: str, define: Define) -> None:
-        """Run a function that may create the collection `name`."""
-
     def seed_directory(self) -> str | None:
         """Return the directory for the seed of generated ids, if there is one."""
 

@@ -37,6 +37,7 @@ from velocity.py.tools.formats.errors import InputError
 from velocity.py.tools.formats.json_text import dump_json
 
 EXIT_DIVERGED, EXIT_NOT_COMPARED = 1, 3
+_UNSET = {"replication_factor": "auto", "quorum_size": "majority", "default_consistency": "strong"}
 _HOST = re.compile(r"[A-Za-z0-9*]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?", re.ASCII)
 
 
@@ -63,11 +64,19 @@ def _add_init_action(actions: Any) -> None:
         run_init,
         "create a cluster in the data directory of its first node",
         ["cluster init -d first --node-id n1"],
-        "Run it once. Then start every node, including this one, with 'velocity serve --join'.",
+        "Run it once. Then start every node, including this one, with 'velocity serve --join'. "
+        "Existing collections are replicated: local ones become strong.",
     )
     add_data_dir(parser, "data directory of the first node (default: $VELOCITY_DATA_DIR)")
     parser.set_defaults(storage_mode=None)
     parser.add_argument("--node-id", metavar="NAME", required=True, help="id of the first node")
+    parser.add_argument(
+        "--local",
+        metavar="COLLECTION",
+        action="append",
+        default=[],
+        help="keep this local collection on the first node only (repeatable)",
+    )
     add_json(parser)
 
 
@@ -129,10 +138,15 @@ def _add_settings_action(actions: Any) -> None:
     )
     _add_node_connection(parser)
     add = partial(parser.add_argument, default=argparse.SUPPRESS)
-    add("--replication-factor", type=int, metavar="N", help="number of voters")
+    add(
+        "--replication-factor",
+        type=partial(_number_or, _UNSET["replication_factor"]),
+        metavar="N",
+        help="number of voters, or 'auto' for up to five",
+    )
     add(
         "--quorum-size",
-        type=_quorum_size,
+        type=partial(_number_or, _UNSET["quorum_size"]),
         metavar="N",
         help="acknowledgements per write to a quorum collection, or 'majority'",
     )
@@ -140,10 +154,10 @@ def _add_settings_action(actions: Any) -> None:
     add_json(parser)
 
 
-def _quorum_size(text: str) -> int | None:
-    if text != "majority" and not text.isdecimal():
-        raise argparse.ArgumentTypeError(f"expected a number or 'majority', got {text!r}")
-    return None if text == "majority" else int(text)
+def _number_or(unset: str, text: str) -> int | None:
+    if text != unset and not text.isdecimal():
+        raise argparse.ArgumentTypeError(f"expected a number or {unset!r}, got {text!r}")
+    return None if text == unset else int(text)
 
 
 def _add_repair_actions(actions: Any) -> None:
@@ -299,7 +313,7 @@ def run_settings(options: argparse.Namespace) -> int:
         settings = db.cluster.settings()
         if changes := {name: getattr(options, name) for name in settings if name in options}:
             settings = db.cluster.configure(**changes)
-    lines = (f"{name}: {value or 'majority'}" for name, value in settings.items())
+    lines = (f"{name}: {value or _UNSET.get(name)}" for name, value in settings.items())
     print_result(options, settings, *lines)
     return 0
 
@@ -347,7 +361,7 @@ def run_init(options: argparse.Namespace) -> int:
     from velocity.py.cluster.bootstrap import create_cluster
 
     path = data_dir(options)
-    create_cluster(path, options.node_id)
+    create_cluster(path, options.node_id, options.local)
     print_result(
         options,
         {"node_id": options.node_id},

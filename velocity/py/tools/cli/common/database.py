@@ -2,9 +2,7 @@
 
 import argparse
 import re
-import warnings
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from typing import Any
 
 from velocity._core.errors import (
@@ -12,11 +10,9 @@ from velocity._core.errors import (
     DatabaseLockedError,
     NotFoundError,
     PermissionDeniedError,
-    UnavailableError,
     VelocityError,
 )
 from velocity._core.suggestions import similar
-from velocity._core.usage import advisory
 from velocity.py.api.collection import Collection
 from velocity.py.api.connect import connect
 from velocity.py.api.database import VelocityDB
@@ -24,7 +20,6 @@ from velocity.py.api.from_url import from_url
 from velocity.py.client.connection import connected_to
 from velocity.py.cluster.offline import OfflineAdmin, offline_admin
 from velocity.py.embedded.backend import EmbeddedBackend
-from velocity.py.records.enums import Consistency
 from velocity.py.shared.owner import socket_of
 from velocity.py.tools.cli.common.options import (
     CONNECT_TIMEOUT,
@@ -163,36 +158,6 @@ def collection_of(db: VelocityDB, name: str) -> Collection:
         problem = f"collection {name!r} does not exist{'' if near else existing}"
         raise NotFoundError(problem, suggestions=near)
     return db.collection(name)
-
-
-@contextmanager
-def warn_if_unreplicated(options: argparse.Namespace, db: VelocityDB, name: str) -> Iterator[None]:
-    """Print a warning if the block creates `name` as a `local` collection on a cluster node."""
-    new_on_node = _is_missing_on_node(db, name)
-    with warnings.catch_warnings():  # the library's advice is for programs
-        warnings.filterwarnings("ignore", "created collection")
-        yield
-    is_unreplicated = False
-    with advisory():
-        is_unreplicated = new_on_node and db.collection(name).consistency is Consistency.LOCAL
-    if is_unreplicated:
-        warn(
-            options,
-            f"created collection {name!r} with consistency level 'local', so it is not replicated "
-            "to other nodes. To replicate new collections, run `velocity cluster settings "
-            "--default-consistency strong`, or create them in Python with consistency='strong'",
-        )
-
-
-def _is_missing_on_node(db: VelocityDB, name: str) -> bool:
-    try:
-        db.cluster.members()
-        db.collection(name)  # unlike `in`, this finds a local collection without a majority
-    except NotFoundError, UnavailableError:  # only an unknown name requires a majority
-        return True
-    except VelocityError:  # not a node
-        return False
-    return False
 
 
 def attach(options: argparse.Namespace, address: str | None = None) -> Attachment:

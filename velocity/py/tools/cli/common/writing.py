@@ -11,7 +11,6 @@ from velocity.py.tools.cli.common.database import (
     open_database,
     through_node,
     through_owner,
-    warn_if_unreplicated,
 )
 from velocity.py.tools.cli.common.options import data_dir, token_of
 from velocity.py.tools.formats.errors import InputError
@@ -67,7 +66,6 @@ def collection_to_write(
     is_native = options.native_types or db._native_default
     if has_native(from_plain(values, document_wrappers(is_native))) and not is_native:
         raise InputError("dates and naive datetimes require --native-types")
-    with warn_if_unreplicated(options, db, name):
-        return db.create_collection(
-            name, if_not_exists=True, shard=not options.unsharded, native_types=is_native or None
-        )
+    return db.create_collection(
+        name, if_not_exists=True, shard=not options.unsharded, native_types=is_native or None
+    )

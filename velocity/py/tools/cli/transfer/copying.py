@@ -32,7 +32,6 @@ from velocity.py.tools.cli.common.values import print_result
 from velocity.py.tools.console.attachment import check_exists
 from velocity.py.tools.console.redaction import redacted
 from velocity.py.tools.copying import endpoints
-from velocity.py.tools.copying.checks import STRONG_OPTION
 from velocity.py.tools.copying.copy import copy
 from velocity.py.tools.copying.job import STOP_WRITES, STOP_WRITES_OR_FOLLOW
 from velocity.py.tools.copying.options import PARALLEL
@@ -68,7 +67,8 @@ def add_commands(commands: Any) -> None:
     add(
         "--consistency",
         metavar="LEVEL",
-        help="consistency level of the copied collections (default: unchanged)",
+        help="consistency level of the copied collections (default: unchanged, but strong for a "
+        "local collection that is copied to a cluster)",
         **one_of([level.value for level in Consistency]),
     )
     add("--overwrite", action="store_true", help="replace existing collections of the same names")
@@ -221,11 +221,7 @@ def _stop_on_signals() -> Iterator[threading.Event]:
 def _printing_warnings() -> Iterator[None]:
     class Printer(logging.Handler):
         def emit(self, record: logging.LogRecord) -> None:
-            shown = logging.makeLogRecord(vars(record))  # other handlers get the original
-            if isinstance(record.args, tuple):
-                flag = "--consistency strong"
-                shown.args = tuple(flag if each is STRONG_OPTION else each for each in record.args)
-            print_notice(f"velocity copy: warning: {shown.getMessage()}")
+            print_notice(f"velocity copy: warning: {record.getMessage()}")
 
     logger, printer = logging.getLogger("velocity"), Printer(logging.WARNING)
     logger.addHandler(printer)

@@ -11,7 +11,7 @@ from velocity._core.errors import NotFoundError
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.tools.cli.common.console import Progress, print_notice
-from velocity.py.tools.cli.common.database import open_database, warn_if_unreplicated
+from velocity.py.tools.cli.common.database import open_database
 from velocity.py.tools.cli.common.options import (
     add_command,
     add_database,
@@ -29,7 +29,6 @@ from velocity.py.tools.formats.errors import InputError
 from velocity.py.tools.transfer.generated_ids import state_directory
 from velocity.py.tools.transfer.importing import import_files
 from velocity.py.tools.transfer.settings import settings_of
-from velocity.py.tools.transfer.target import Define
 
 
 def add_commands(commands: Any) -> None:
@@ -102,10 +101,6 @@ class _Target:
                 else open_for_writing(options, create=True)
             )
         return self._db
-
-    def define(self, name: str, define: Define) -> None:
-        with warn_if_unreplicated(self._options, self.open(), name):
-            define(self.open())
 
     def seed_directory(self) -> str | None:
         try:
