@@ -232,7 +232,7 @@ READING = [
 ]
 WRITING = [
     lambda name: {"$out": name},
-    lambda name: {"$out": {"db": "x", "coll": name}},
+    lambda name: {"$out": {"coll": name}},
     lambda name: {"$merge": name},
     lambda name: {"$merge": {"into": {"coll": name}}},
 ]

@@ -3,7 +3,14 @@
 import pytest
 
 from support.threads import repeating, run_threads
-from velocity import BatchOperation, Compare, ConflictError, DuplicateKeyError, UniqueError
+from velocity import (
+    BatchOperation,
+    Compare,
+    ConflictError,
+    DuplicateKeyError,
+    QueryError,
+    UniqueError,
+)
 from velocity.py.api.transactions import batch
 from velocity.py.api.writes import attempts
 
@@ -170,6 +177,28 @@ def test_merge_rejects_a_new_row_whose_id_is_taken(db, rows):
     with pytest.raises(DuplicateKeyError, match=r"already exists.*Remove _id with \$unset"):
         merge_by_sku(db, rows)
     assert contents(items) == {"taken": {"sku": "ink"}} and items["taken"].version == 1
+
+
+@outputs
+def test_merge_rejects_a_row_that_would_change_one_of_several_matches(db):
+    items = db.create_collection("items")
+    items.put_many(stored := {"a": {"sku": "ink"}, "b": {"sku": "ink"}})
+    rows = [{"_id": "c", "sku": "pen"}, {"sku": "ink", "n": 1}]
+    with pytest.raises(QueryError, match="must identify one document"):
+        merge_by_sku(db, rows)
+    assert contents(items) == stored
+    merge_by_sku(db, rows, whenMatched="keepExisting")
+    assert contents(items) == {**stored, "c": {"sku": "pen"}}
+
+
+@outputs
+@pytest.mark.parametrize("stage", ["$out", "$merge"])
+def test_an_output_to_another_database_is_rejected(db, stage):
+    items = db.create_collection("items")
+    items.put("a", {"n": 1})
+    with pytest.raises(QueryError, match="cannot write to another database"):
+        items.aggregate([{"$set": {"n": 2}}, {stage: {"db": "archive", "coll": "items"}}])
+    assert contents(items) == {"a": {"n": 1}}
 
 
 @outputs

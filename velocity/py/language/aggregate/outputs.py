@@ -67,9 +67,11 @@ def _split(document: Fields) -> tuple[str, Fields]:
 
 
 def _name_of(context: Context, spec: Any, what: str) -> str:
-    """Return the output collection's name. In {db, coll}, `db` is ignored."""
+    """Return the output collection's name."""
     if isinstance(spec, Mapping):
-        spec = context.compiler.parts(spec, ("coll",), ("db",))["coll"]
+        if "db" in spec:
+            context.fail("cannot write to another database. Remove 'db' to write to this one")
+        spec = context.compiler.parts(spec, ("coll",), ())["coll"]
     name = other_collection(context, spec, what)
     assert context.database is not None
     context.database.check_output(name)
@@ -211,9 +213,9 @@ class Merge:
         inner = context.at("let").compiler
         let = checked_mapping(inner.location, fields.get("let", {}), "a dict of expressions")
         variables = {inner.variable(name): inner.expression(value) for name, value in let.items()}
-        self._change = _when_matched(
-            context.querying(), fields.get("whenMatched", "merge"), variables
-        )
+        when_matched = fields.get("whenMatched", "merge")
+        self._change = _when_matched(context.querying(), when_matched, variables)
+        self._takes_any_match = self._is_by_id or when_matched in ("keepExisting", "fail")
         self._when_not_matched = fields.get("whenNotMatched", "insert")
         if self._when_not_matched not in _WHEN_NOT_MATCHED:
             context.fail(
@@ -264,7 +266,7 @@ class Merge:
             if key not in ids:
                 if not is_own:
                     database.check_storable(self._name, [filter])
-                found = None if collection is None else collection.find_one(filter)
+                found = None if collection is None else self._match(collection, filter)
                 if found is not None and found.id in written and found.id not in stored:
                     raise document_exists(self._name, found.id)  # an earlier row has inserted it
                 ids[key] = None if found is None else stored.setdefault(found.id, found).id
@@ -281,6 +283,17 @@ class Merge:
                 ids[key], written[own_id] = own_id, new
         database.check_storable(self._name, written.values())
         return merged
+
+    def _match(self, collection: Target, filter: Fields) -> Document | None:
+        if self._takes_any_match:
+            return collection.find_one(filter)
+        found = collection.find(filter, limit=2).documents
+        if len(found) > 1:
+            self._context.fail(
+                f"on must identify one document, got a row that matches {found[0].id!r:.80} and "
+                f"{found[1].id!r:.80}. Add a field to on, or remove the duplicates"
+            )
+        return found[0] if found else None
 
     def _target_filter(self, document: Fields) -> tuple[bytes, Fields]:
         """Return the key of the `on` fields, and the filter that finds the target document."""
