@@ -103,7 +103,7 @@ def test_fields_and_boosts(articles):
 
 def test_limit(articles):
     articles.put_many((f"n{n}", {"title": "number"}) for n in range(200))
-    assert len(found(articles, "number")) == 10
+    assert len(found(articles, "number")) == 200
     assert len(set(found(articles, "number", limit=150))) == 150
     assert len(found(articles, "number", limit=1000)) == 200
     assert found(articles, "number", limit=0) == []

@@ -48,4 +48,4 @@ def test_search_recovers_after_a_full_disk(persistent):
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
         signal.signal(signal.SIGXFSZ, before)
-    assert len(notes.search("fox")) == 10
+    assert len(notes.search("fox")) == 2000

@@ -215,7 +215,7 @@ class QueryExecutor(Handle):
     ) -> dict[str, Any]:
         raise unsupported("explain")
 
-    def _search(self, text: str, fields: SearchFields, limit: int) -> list[SearchHit]:
+    def _search(self, text: str, fields: SearchFields, limit: int | None) -> list[SearchHit]:
         raise unsupported("search")
 
     def _distinct(self, path: str, filter: Mapping[str, Any]) -> list[dict[str, Any]] | None:

@@ -163,7 +163,7 @@ class EmbeddedCollection(MatchWriter, EmbeddedQueries, Collection):  # type: ign
         result: T = monitored_query(self, name, run, query)
         return result
 
-    def _search(self, text: str, fields: SearchFields, limit: int) -> list[SearchHit]:
+    def _search(self, text: str, fields: SearchFields, limit: int | None) -> list[SearchHit]:
         from velocity.py.embedded.search.index import search
 
         return search(self, text, fields, limit)

@@ -346,7 +346,12 @@ class CollectionQueries(CollectionDefinition):
 
     @intercepted
     def search(
-        self, text: str, fields: SearchFields = None, limit: int = 10, *, timeout: Timeout = None
+        self,
+        text: str,
+        fields: SearchFields = None,
+        limit: int | None = None,
+        *,
+        timeout: Timeout = None,
     ) -> list[SearchHit]:
         """Run a full-text search and return the best matches first, ranked by BM25.
 
@@ -358,7 +363,7 @@ class CollectionQueries(CollectionDefinition):
                 `field:word` or `boosted^2`.
             fields: The fields to search: names, names with weights such as `"title^2"`, or a dict
                 of weights by name. None searches all full-text fields.
-            limit: The maximum number of results.
+            limit: The maximum number of results. None returns all.
             timeout: The time limit of this call, in seconds. None means no limit.
 
         Raises:

@@ -193,11 +193,11 @@ def _watch(jobs: Collection, filter: Any = None, since: Any = None) -> Any:
     return jobs.watch({**filter, ID: ids}, since)
 
 
-def _search(jobs: Collection, text: str, fields: Any = None, limit: int = 10) -> Any:
+def _search(jobs: Collection, text: str, fields: Any = None, limit: int | None = None) -> Any:
     if isinstance(fields, Iterator):
         fields = list(fields)
     hits = jobs.search(text, fields, limit)
-    if not all(_is_job(hit.document) for hit in hits):
+    if limit and not all(_is_job(hit.document) for hit in hits):
         hits = jobs.search(text, fields, limit + jobs.count(OTHERS))
     return [hit for hit in hits if _is_job(hit.document)][:limit]
 

@@ -486,7 +486,12 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         return self._call("explain", _same, *self._query(filter, sort), limit, offset, **options)
 
     def search(
-        self, text: str, fields: SearchFields = None, limit: int = 10, *, timeout: Timeout = None
+        self,
+        text: str,
+        fields: SearchFields = None,
+        limit: int | None = None,
+        *,
+        timeout: Timeout = None,
     ) -> list[TypedSearchHit[T]]:
         """Run a full-text search, and return the best matches first. See `Collection.search`."""
 

@@ -7,6 +7,7 @@ collection. Any thread may search, but searches of one collection are serialized
 
 import errno
 import os
+import sys
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from typing import Any
@@ -356,7 +357,7 @@ class SearchIndex:
 
 def search(collection: QueryBase, text: str, fields: Fields | None, limit: Any) -> list[SearchHit]:
     """Implement Collection.search."""
-    limit = plain(limit)
+    limit = sys.maxsize if limit is None else plain(limit)
     if isinstance(limit, bool) or not isinstance(limit, int) or limit < 0:
         raise QueryError(f"limit must be a non-negative integer, got {limit!r:.80}")
     if isinstance(text, str) and not text.isascii():

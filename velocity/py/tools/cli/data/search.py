@@ -9,13 +9,10 @@ from velocity.py.tools.cli.common.options import (
     add_collection,
     add_command,
     add_database,
-    add_json,
     comma_separated,
 )
 from velocity.py.tools.cli.common.table import on_terminal
 from velocity.py.tools.cli.common.values import print_json, print_rows
-
-LIMIT = 10
 
 
 def add_commands(commands: Any) -> None:
@@ -43,13 +40,8 @@ def add_commands(commands: Any) -> None:
         help="fields to search, with optional weights: title^2,body (default: all)",
     )
     parser.add_argument(
-        "--limit",
-        type=int,
-        metavar="N",
-        default=LIMIT,
-        help=f"maximum number of documents (default: {LIMIT})",
+        "--limit", type=int, metavar="N", help="maximum number of documents (default: all)"
     )
-    add_json(parser, "output JSON lines, even on a terminal")
 
 
 def run_search(options: argparse.Namespace) -> int:
