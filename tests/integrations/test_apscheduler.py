@@ -103,22 +103,14 @@ def test_a_job_of_another_scheduler_wakes_the_leader_and_fires_once(start, add, 
     assert leader.get_jobs() == []
 
 
-def test_a_grant_without_the_queue_of_runs_still_runs_jobs(start, add, fired, caplog):
+def test_a_grant_without_the_queue_of_runs_is_rejected(start):
     names = ["apscheduler_jobs", "velocity_locks"]
     hashes = [f"sha256:{hashlib.sha256(b'secret').hexdigest()}"]
     grant = velocity.Grant("read-write", collections=names, token_hashes=hashes)
     with velocity.open(access=[grant]) as db, velocity.serve(db, "127.0.0.1:0") as server:
         with database(url := f"velocity://{server.addresses[0]}?token=secret"):
             with pytest.raises(velocity.PermissionDeniedError, match="apscheduler_jobs_runs"):
-                start(url=url, rerun=True)
-            scheduler = start(url=url, paused=True)
-            for id in "abc":
-                add(scheduler, id)
-            scheduler.resume()
-            assert fired(scheduler) == dict.fromkeys("abc", 1)
-            scheduler.remove_all_jobs()
-            scheduler.shutdown()
-    assert "Runs are not queued" in caplog.text
+                start(url=url)
 
 
 def test_a_successor_starts_the_rest_of_a_batch_in_order(start, add, fired, url, tmp_path):

@@ -72,6 +72,12 @@ def test_the_order_of_queues(app, strategy, expected, prefetch):
             worker.held.pop(0).ack()
 
 
+def test_an_unknown_order_of_queues_is_rejected(app):
+    with pytest.raises(velocity.ConfigError, match="queue_order_strategy must be one of"):
+        with Consumer(app, queue_order_strategy="priorities"):
+            pass
+
+
 def test_workers_with_the_same_name_have_separate_mailboxes(app):
     mailbox = [app.control.mailbox.get_queue("worker")]
     with Consumer(app, mailbox) as old:
@@ -134,17 +140,16 @@ def test_only_expired_revocations_are_limited_in_number(app, monkeypatch, expire
     assert discarded(app) == set(kept)
 
 
-def test_a_grant_without_the_revocations_still_allows_tasks(tmp_path, caplog):
+def test_a_grant_without_the_revocations_is_rejected(tmp_path):
     names = ["celery_messages", "celery_bindings"]
     hashes = [f"sha256:{hashlib.sha256(b'secret').hexdigest()}"]
     grant = velocity.Grant("read-write", collections=names, token_hashes=hashes)
     with velocity.open(access=[grant]) as db, velocity.serve(db, "127.0.0.1:0") as server:
         url = f"velocity://{server.addresses[0]}?token=secret"
-        with application(tmp_path, url, HOUR) as app, Consumer(app) as worker:
-            app.control.revoke("other")
-            send(app, "a")
-            assert worker.receive() == ["a"]
-    assert "revocations reach only running workers" in caplog.text
+        with application(tmp_path, url, HOUR) as app:
+            with pytest.raises(velocity.PermissionDeniedError, match="celery_revocations"):
+                send(app, "a")
+        assert not len(db["celery_messages"])
 
 
 # --- crashes ---

@@ -37,7 +37,7 @@ class _Due(NamedTuple):
 class Rounds:
     """The scheduler calls its methods while it holds the lock of its job stores."""
 
-    def __init__(self, records: JobRecords, runs: Runs | None, leadership: Leadership) -> None:
+    def __init__(self, records: JobRecords, runs: Runs, leadership: Leadership) -> None:
         self._records, self.runs, self.leadership = records, runs, leadership
         self._logger = records.logger
         self._retry_at = -math.inf
@@ -78,7 +78,7 @@ class Rounds:
     def _fire(self, batch: list[_Due], term: Term) -> None:
         """If a batch does not fit into the queue, its jobs fire one by one."""
         try:
-            if self.runs and self._fire_queued(batch, self.runs):
+            if self._fire_queued(batch):
                 return
             if len(batch) == 1:
                 self._fire_unqueued(batch[0], term)
@@ -90,14 +90,14 @@ class Rounds:
             if self.leadership.renew() is term:
                 self._fire([each], term)
 
-    def _fire_queued(self, batch: list[_Due], runs: Runs) -> bool:
+    def _fire_queued(self, batch: list[_Due]) -> bool:
         """Return False, without any change, if the runs do not fit into the queue."""
         records = self._records
 
         def advance(tx: velocity.Transaction) -> tuple[list[_Due], dict[str, Any]]:
             tx.get_many(records.jobs.name, [each.document.id for each in batch])  # one round trip
             ours = [each for each in batch if records.swap(tx, each.document, each.fields)]
-            return ours, runs.add(tx, [(d.job, d.state, d.times) for d in ours if d.times])
+            return ours, self.runs.add(tx, [(d.job, d.state, d.times) for d in ours if d.times])
 
         try:
             ours, new = records.db.run_transaction(advance)
@@ -122,7 +122,7 @@ class Rounds:
 
         Each is claimed only in its turn, so that a leader that hangs does not keep the others.
         """
-        while self.runs and (term := self.leadership.renew()):
+        while term := self.leadership.renew():
             if (run := self.runs.queue.claim(wait=0)) is None:
                 return
             is_new = run.id in new
@@ -153,10 +153,10 @@ class Rounds:
             waited = time.time() - (self._began if is_new else term.began)
             job.misfire_grace_time += waited + (term.vacancy if is_delayed else 0)
         try:
-            guarded = self.runs.guarded(run, job, times) if self.runs and run else times
+            guarded = self.runs.guarded(run, job, times) if run else times
             executor_of(job).submit_job(job, guarded)
         except MaxInstancesReachedError as error:
-            if self.runs and run and is_delayed:
+            if run and is_delayed:
                 self.runs.postpone(run)
                 return
             if run:
@@ -175,7 +175,7 @@ class Rounds:
             self.leadership.stop()
         else:
             self._logger.error("Cannot submit job %r", job_id, exc_info=error)
-            if self.runs and run:
+            if run:
                 run.retry(self.runs.lease, error)
 
     def next_time(self) -> float | None:

@@ -23,17 +23,6 @@ ATTEMPTS_MAX = 10
 KEEP = 30  # seconds for which a settled run shows whose settlement was applied
 
 
-def open_runs(records: JobRecords, lease: float, rerun: bool) -> Runs | None:
-    """Return None if the client's grant lacks the queue, unless `rerun` requires it."""
-    try:
-        return Runs(records, lease, rerun)
-    except velocity.PermissionDeniedError as error:
-        if rerun:
-            raise
-        records.logger.warning("Runs are not queued, so a failover can lose them: %s", error)
-        return None
-
-
 class Runs:
     """A run that its executor drops is freed, so its lease ends and it returns to the queue."""
 

@@ -15,7 +15,7 @@ from velocity.py.integrations.apscheduler.framework import scheduler_and_alias, 
 from velocity.py.integrations.apscheduler.leadership import Leadership
 from velocity.py.integrations.apscheduler.records import JobRecords, pickled, seconds
 from velocity.py.integrations.apscheduler.rounds import Rounds
-from velocity.py.integrations.apscheduler.runs import open_runs
+from velocity.py.integrations.apscheduler.runs import Runs
 from velocity.py.integrations.databases import database
 
 LEASE_MIN, LEASE_MAX = 0.1, 86_400  # seconds
@@ -79,7 +79,7 @@ class JobStore(BaseJobStore):  # type: ignore[misc]
         records, lease = self._records, self._lease
         if scheduler is not None:
             unlock_after_forks(scheduler)
-            runs = open_runs(records, lease, self._rerun)
+            runs = Runs(records, lease, self._rerun)
             new_lock = partial(database(self._url).lock, f"apscheduler:{self._name}", lease=lease)
             with contextlib.suppress(velocity.VelocityError):  # an acquisition tries again
                 new_lock()._queue()  # creates its document, which a full database would refuse
@@ -155,7 +155,7 @@ class JobStore(BaseJobStore):  # type: ignore[misc]
     def remove_all_jobs(self) -> None:
         """Remove all jobs, and the runs that wait for a leader."""
         self._records.jobs.clear()
-        if self._rounds is not None and self._rounds.runs is not None:
+        if self._rounds is not None:
             self._rounds.runs.queue.purge()
 
 

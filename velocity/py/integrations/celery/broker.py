@@ -132,12 +132,11 @@ class Broker:
 
 
 def _queue_order(value: Any) -> str:
-    if value in STRATEGIES:
-        return str(value)
-    logger.warning(
-        "queue_order_strategy must be one of %s, got %.80r. Using the first", STRATEGIES, value
-    )
-    return STRATEGIES[0]
+    if value not in STRATEGIES:
+        raise velocity.ConfigError(
+            f"queue_order_strategy must be one of {', '.join(STRATEGIES)}, got {value!r:.80}"
+        )
+    return str(value)
 
 
 def _binding_ttl(value: Any) -> float:

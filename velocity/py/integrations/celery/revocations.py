@@ -25,16 +25,12 @@ logger = child_logger("celery")
 
 class Revocations:
     def __init__(self, db: velocity.VelocityDB) -> None:
-        self._documents: velocity.Collection | None = None
-        try:
-            self._documents = collection(db, REVOCATIONS)
-        except velocity.PermissionDeniedError as error:
-            logger.warning("revocations reach only running workers: %s", error)
+        self._documents = collection(db, REVOCATIONS)
 
     def record(self, command: Message) -> None:
         """Store the revocations, if any, of a command that this process is publishing."""
         keys, seconds = _revoked_by(_decoded(command))
-        if self._documents is None or not keys:
+        if not keys:
             return
         documents, state, now = self._documents, worker_state(), time.time()
         documents.put_many((key, {"until": now + seconds}) for key in keys)
@@ -52,7 +48,7 @@ class Revocations:
             if (id := _task_id(message)) is not None
             for key in (_key(id), *_stamp_keys(message.headers.get("stamps")))
         ]
-        if lookups and self._documents is not None:
+        if lookups:
             found = self._documents.get_many([key for key, _, _ in lookups])
             for (_, id, sent), revocation in zip(lookups, found):
                 if revocation is not None and sent <= revocation["until"]:
