@@ -11,9 +11,8 @@ from velocity._core.errors import (
     StorageError,
     UnavailableError,
 )
-from velocity._core.loggers import logger
 from velocity.py.cluster.node.admission import admitted_merge
-from velocity.py.cluster.node.lifecycle import ManagedNode, is_disk_full
+from velocity.py.cluster.node.lifecycle import ManagedNode
 from velocity.py.cluster.state.chunks import split_call
 from velocity.py.cluster.state.outbox import Outbox
 
@@ -50,14 +49,7 @@ class Sender:
         except DatabaseClosedError:
             pass  # the node has stopped and reports the reason itself
         except Exception as error:
-            if is_disk_full(error):
-                self._node.report_error(error)  # a new sender starts when it resumes
-                return
-            logger.exception(
-                "node %s has stopped replicating its writes to eventual collections because of "
-                "an error. Restart the node to send them",
-                self._node.name,
-            )
+            self._node.report_error(error)  # after a full disk, a new sender starts
 
     def _poll(self) -> None:
         self._outbox.wait(PERIOD_MAX)
