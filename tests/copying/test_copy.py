@@ -9,6 +9,7 @@ from datetime import UTC
 import pytest
 
 import velocity
+from examples.sqlite_backend.velocity_sqlite import SQLiteBackend
 from support.copying import MARKER, ODD, churn, contents, documents, fill, interrupt
 from velocity._core.engine import make_documents
 from velocity.py.embedded.metadata import QUEUE_RULES, read_metadata
@@ -326,3 +327,17 @@ def test_the_rules_of_a_queue_are_protected_in_the_target(source, target, is_ser
         velocity.copy(source, server.addresses[0] if is_served else target, **options)
     assert [name for name in target if QUEUE_RULES in read_metadata(target[name])] == ["ruled"]
     assert contents(target) == contents(source) and target.queue("ruled").claim() is None
+
+
+def test_the_jobs_of_a_queue_can_move_to_a_backend_without_rules(source, tmp_path):
+    queue = source.queue("ruled")
+    queue.configure(lease=5)
+    queue.put(1)
+    velocity.backend.register_backend("sqlite", SQLiteBackend)
+    with velocity.connect(f"sqlite://{tmp_path}/target.db") as target:
+        with pytest.raises(velocity.ConfigError, match=r"queue\.jobs\.export_file"):
+            velocity.copy(source, target)
+        assert "ruled" not in target
+        queue.jobs.export_file(path := tmp_path / "jobs.jsonl")
+        target.create_collection("ruled").import_file(path)
+        assert target.queue("ruled").claim().body == 1

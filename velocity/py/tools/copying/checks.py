@@ -104,8 +104,9 @@ def check_definition(target: VelocityDB, name: str, definition: Definition) -> N
         )
     if definition.has_queue_rules and not supports_queue_rules(target):
         raise ConfigError(
-            f"queue {name!r} has stored rules, and the target does not support them. Remove them "
-            f'as "Moving a queue with rules" in the manual describes, {_EXCLUDE}'
+            f"queue {name!r} has stored rules, and the target does not support them. Leave the "
+            "collection out of the copy. To move only its jobs, call queue.jobs.export_file(path), "
+            "and import that file"
         )
     searched = [field.name for field in definition.schema or () if field.fulltext]
     if searched and not target.capabilities.search:
