@@ -86,6 +86,22 @@ def test_purge_removes_all_jobs_whose_leases_have_ended(queue):
         assert queue.purge() == 600 and not len(queue._jobs)
 
 
+@pytest.mark.parametrize("call", ["purge", "configure"])
+@pytest.mark.parametrize("is_served", [False, True])
+def test_a_job_that_a_call_admits_keeps_its_priority_among_many_keys(call, is_served):
+    with velocity.open() as db, velocity.serve(db, "127.0.0.1:0") as server:
+        queue, count = db.queue("jobs"), 3000
+        for n in range(count):
+            queue.put(0, key=f"{n:04}", topic="first")
+            queue.put(n, key=f"{n:04}", priority=1 + (n in (0, count - 1)))
+        if call == "configure":
+            queue.claim_many(count, "first", renew=False)
+        with velocity.connect(*server.addresses) as client:
+            other = client.queue("jobs") if is_served else queue
+            other.purge("first") if call == "purge" else other.configure(key_limit=2)
+        assert {queue.claim().body, queue.claim().body} == {0, count - 1}
+
+
 def test_every_key_continues_after_more_deletes_than_the_queue_has_notes_for(queue):
     keys = [f"{n:0255}" for n in range(BACKLOG)]
     queue._jobs.delete_many([queue.put_many([0, key], key=key)[0] for key in keys])

@@ -157,7 +157,7 @@ class Run:
             ]
             assert self.queue.purge(topic) == len([self.jobs.pop(id) for id in purged])
             for job in self.jobs.values():
-                if job.next and job.topic == job.next.topic == topic:
+                if job.next and job.next.topic == topic:
                     job.next = None
         elif state == "held" and self.uses_rule(0.7):
             assert self.queue.cancel(id, running=True)

@@ -262,6 +262,19 @@ def test_purge_removes_a_replacement_that_waits(queue):
     assert job.done() and counted(queue) == {}
 
 
+@pytest.mark.needs("space")
+@pytest.mark.parametrize("has_ended", [False, True])
+def test_purge_removes_a_replacement_whose_held_job_has_another_topic(queue, has_ended):
+    queue.put("first", id="a", topic="old")
+    job = queue.claim(renew=False)
+    assert queue.put("second", id="a", topic="new", replace=True)
+    if has_ended:
+        assert job.extend(BRIEF)
+        eventually(lambda: queue.get("a").state != "held")
+    queue.purge("new")
+    assert job.done() != has_ended and counted(queue) == {}
+
+
 def test_a_replacement_that_violates_an_index_does_not_stop_other_jobs(queue):
     queue.jobs.create_index("body", unique=True)
     first, _ = queue.put_many([1, 2])

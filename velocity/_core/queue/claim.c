@@ -229,6 +229,7 @@ vel_status jobs_claim(vel_queue *q, const claim_options *options, vel_buffer *ou
     step_close(&x.s);
     out->size = at;
     if (x.schedule_is_due) return VEL_END;
+    if (!status && !options->count && !options->checks_schedules && !q->is_replica) return VEL_END;
     /* The next claim reports an error. But a replica must stop if the others have continued. */
     if (status && status != VEL_NOT_FOUND && (!claimed || (q->is_replica && !is_rejection(status))))
         return status;

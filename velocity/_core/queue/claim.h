@@ -18,8 +18,9 @@ typedef struct {
 /* Do some upkeep, claim up to `count` jobs, and append the result of `_queue_take` to *out
  * (docs/internals/wire-protocol.md).
  *
- * With `checks_schedules`, it returns VEL_END if one is due. With `for_message`, it returns
- * VEL_MISMATCH for a job that Python must encode. Unless it returns VEL_OK, it has claimed none. */
+ * With `checks_schedules`, it returns VEL_END if one is due. Without that and with a count of 0, it
+ * returns VEL_END if more keys may need their upkeep. With `for_message`, it returns VEL_MISMATCH
+ * for a job that Python must encode. Unless it returns VEL_OK, it has claimed none. */
 vel_status jobs_claim(vel_queue *q, const claim_options *options, vel_buffer *out);
 
 #endif

@@ -75,7 +75,7 @@ static vel_status answer(vel_queue *q, const queue_request *r, vel_buffer *out) 
     if (r->verb != QUEUE_TAKE) return apply(q, r, out);
     vel_status status = jobs_claim(q, &r->claim, out);
     if (status != VEL_END) return status;
-    out->data[out->size++] = TAG_NULL;  /* a schedule is due, whose jobs the client enqueues */
+    out->data[out->size++] = TAG_NULL;  /* the client enqueues a due schedule, or continues */
     return VEL_OK;
 }
 

@@ -23,18 +23,19 @@ def purge(store: JobStore, topic: Mapping[str, str]) -> int:
 
 
 def _purge_held(store: JobStore, topic: Mapping[str, str]) -> int:
-    """Remove replacements, and the jobs that are ready because their leases have ended."""
-    replaced = {"state": "held", **topic, "next.topic": topic.get("topic", {"$gte": ""})}
+    """Remove the jobs that are ready because their leases have ended, and then replacements."""
+    total = sum(
+        store.apply(CANCEL, [[job.id, 0, None]], 0, 0)[0]
+        for job, fields in expired(store.jobs, topic, store.time())
+        if fields and fields["state"] != "dead" and is_in(topic, fields)
+    )
+    replaced = {"state": "held", "next.topic": topic.get("topic", {"$gte": ""})}
     removal = {"$unset": {"next": ""}}
     try:
         store.jobs.update_where(replaced, removal)
     except MemoryLimitError:  # their bodies may exceed query_memory
         store.jobs.update_where(replaced, removal, batch_size=1)
-    return sum(
-        store.apply(CANCEL, [[job.id, 0, None]], 0, 0)[0]
-        for job, fields in expired(store.jobs, topic, store.time())
-        if fields and fields["state"] != "dead" and is_in(topic, fields)
-    )
+    return total
 
 
 def _purge_waiting(store: JobStore, topic: Mapping[str, str]) -> int:

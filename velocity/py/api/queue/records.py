@@ -64,7 +64,7 @@ class Taken(NamedTuple):
 
     @classmethod
     def from_wire(cls, result: list[Any] | None) -> Taken | None:
-        """None stands for a schedule that is due."""
+        """`JobStore.take` describes what None stands for."""
         if not result:
             return None if result is None else NOTHING_TAKEN
         lease, time_limit, keep, *jobs = result

@@ -216,7 +216,8 @@ class QueueState(QueueStateBase):
             [], 0, 0, 0, new_token(), False, self._worker, checks_schedules=False
         )
         with suppress(VelocityError):  # the caller's write has succeeded, and later claims do this
-            self.store.take(request)
+            while self.store.take(request) is None:  # each call examines thousands of keys
+                pass
 
     def settle(self, event: int, jobs: events.Targets, duration: int, backoff: int) -> list[bool]:
         """Apply an event to jobs that this process holds."""

@@ -132,7 +132,8 @@ class JobStore:
         return {**fields, "state": "delayed" if due > now else "ready", **times}
 
     def take(self, request: ClaimRequest) -> Taken | None:
-        """Make the due jobs ready, and claim some. Return None if a schedule is due instead."""
+        """Make the due jobs ready, and claim some. Return None if a schedule is due instead, or if
+        a request for no jobs and no schedules has more keys to examine."""
         if request.lease == UNSET:
             request = request._replace(lease=QUEUE_LEASE * SECOND)
         if request.max_attempts == UNSET:
