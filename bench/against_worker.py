@@ -76,8 +76,11 @@ def queries(db: Any, users: Any) -> Iterator[tuple[str, Operation]]:
 
     yield "scan of all", lambda n: sum(1 for _ in unindexed.scan())
     yield "scan of 100, updating each", rewrite
-    yield "first 10 in order, no index", lambda n: unindexed.find({}, "-priority", 10)
-    yield "range of 5 %, another order", lambda n: users.find({"age": ages(n)}, "-priority", 10)
+    yield "first 10 in order, no index", lambda n: unindexed.find({}, sort="-priority", limit=10)
+    yield (
+        "range of 5 %, another order",
+        lambda n: users.find({"age": ages(n)}, sort="-priority", limit=10),
+    )
     yield "count, wide range", lambda n: users.count({"age": {"$gte": 20 + n % 9}})
     yield (
         "count, two conditions",

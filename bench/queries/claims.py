@@ -52,7 +52,7 @@ class Worker:
         self.claimed: list[str] = []
 
     def claim(self) -> None:
-        self.claimed.append(self.jobs.find_one_and_update(WAITING, self.change, ORDER).id)
+        self.claimed.append(self.jobs.find_one_and_update(WAITING, self.change, sort=ORDER).id)
 
 
 def check(jobs: Any, workers: list[Worker], waiting: int) -> None:

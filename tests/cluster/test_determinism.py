@@ -45,7 +45,7 @@ def applied(path, index, logged, read_first):
         assert not any(isinstance(reply, Failure) for reply in replies)
         if read_first:  # caches plans on this node only
             for sort in None, "-priority":
-                replica.db["jobs"].find_one(WAITING, sort)
+                replica.db["jobs"].find_one(WAITING, sort=sort)
         replica.apply(3, 1, CallBatch(1, 2, 2, time, [logged], version=1), members)
         assert not isinstance(replies[-1], Failure), replies[-1]
         return getattr(replies[-1], "id", replies[-1]), {

@@ -44,8 +44,8 @@ def store_count(tx):
 def test_no_node_searches_while_it_applies_the_call(nodes, monkeypatch):
     monkeypatch.delattr(ReplicaCollection, "any_matches")
     tasks = nodes[1]["tasks"]
-    assert tasks.find_one_and_update(READY, TAKE, "-n")["n"] == COUNT - 1
-    assert tasks.find_one_and_delete(READY, "n")["n"] == 0
+    assert tasks.find_one_and_update(READY, TAKE, sort="-n")["n"] == COUNT - 1
+    assert tasks.find_one_and_delete(READY, sort="n")["n"] == 0
     assert tasks.update_where({"n": 5}, TAKE) == 1
     assert tasks.find_one_and_update({"n": -1}, TAKE, upsert=True)["n"] == -1
     nodes[1].run_transaction(store_count)
@@ -55,7 +55,7 @@ def test_no_node_searches_while_it_applies_the_call(nodes, monkeypatch):
 @pytest.mark.slow
 def test_concurrent_claims_take_each_document_once_and_in_order(nodes):
     def take_all(db):
-        taken = iter(lambda: db["tasks"].find_one_and_update(READY, TAKE, "n"), None)
+        taken = iter(lambda: db["tasks"].find_one_and_update(READY, TAKE, sort="n"), None)
         return [each["n"] for each in taken]
 
     with repeating(lambda _: nodes[0]["tasks"].update("t0", VISIT)), ThreadPoolExecutor(3) as pool:
@@ -74,7 +74,7 @@ def test_a_write_between_the_search_and_its_entry_is_noticed(nodes, monkeypatch)
         return found
 
     monkeypatch.setattr(long_searches.LongSearches, "_checksum", then_write)
-    assert nodes[1]["tasks"].find_one_and_update(READY, TAKE, "n").id == "late"
+    assert nodes[1]["tasks"].find_one_and_update(READY, TAKE, sort="n").id == "late"
     late.append({"n": -1, **READY})
     with pytest.raises(velocity.ConflictError), nodes[1].transaction() as tx:
         store_count(tx)

@@ -168,7 +168,8 @@ def test_a_put_follows_the_jobs_of_a_commit_in_the_same_entry(follower):
     put = queue_call("_queue_put", [["9", keyed_job("k")]], 0, 0, 0)
     follower.apply([first_entry(True), (1, [call("_apply", ops, on=None), put])], VERSION)
     assert (
-        "".join(job.id for job in follower.replica.db["jobs"].find({}, "sequence")) == "0123456789"
+        "".join(job.id for job in follower.replica.db["jobs"].find({}, sort="sequence"))
+        == "0123456789"
     )
     assert len({event.sequence for event in follower.events()}) == 2
 
@@ -246,7 +247,7 @@ def test_the_version_of_an_entry_selects_its_rules(follower, version, state):
     log = [first_entry(True), (1, claim), (1, [release]), (3, [take(0)])]
     follower.apply(log[:2], 7 - version)
     follower.apply(log, version)
-    found = follower.replica.db["jobs"].find({"topic": "t"}, "_id")
+    found = follower.replica.db["jobs"].find({"topic": "t"}, sort="_id")
     assert [(job["state"], job["attempts"]) for job in found] == [(state, 0), (state, 1)]
 
 

@@ -65,8 +65,8 @@ def test_a_batch_writes_a_repeated_document_once(db, update):
 
 
 CLAIMS = {
-    "update": lambda c, filter: c.find_one_and_update(filter, {"done": 2}, "-n", ttl=3600),
-    "delete": lambda c, filter: c.find_one_and_delete(filter, "-n", timeout=3600),
+    "update": lambda c, filter: c.find_one_and_update(filter, {"done": 2}, sort="-n", ttl=3600),
+    "delete": lambda c, filter: c.find_one_and_delete(filter, sort="-n", timeout=3600),
 }
 
 

@@ -79,7 +79,7 @@ def test_a_claim_that_changes_the_sort_key_always_takes_the_first(jobs):
 
     def work(_):
         use = {"$inc": {"uses": 1}}
-        return [jobs.find_one_and_update({}, use, "uses")["uses"] for _ in range(6)]
+        return [jobs.find_one_and_update({}, use, sort="uses")["uses"] for _ in range(6)]
 
     seen = run_threads(work, 4)
     assert [each["uses"] for each in jobs.scan()] == [8, 8, 8]
@@ -94,7 +94,7 @@ def test_keys_that_mongodb_sorts_differently_are_claimed_in_our_order(jobs):
             collection.put_many((f"j{n}", {"key": key}) for n, key in enumerate(keys))
         for round, sort in enumerate(("key", "-key"), 1):
             left, update = {"round": {"$ne": round}}, {"$set": {"round": round}}
-            claimed = [jobs.find_one_and_update(left, update, sort).id for _ in keys]
+            claimed = [jobs.find_one_and_update(left, update, sort=sort).id for _ in keys]
             assert claimed == [each.id for each in expected.find(sort=sort)]
 
 
@@ -121,7 +121,7 @@ def test_a_partial_index_does_not_let_two_threads_claim_one_job(yielding_db, wai
     filter, update = waiting | {"pool": {"$in": [0, 1, 2]}}, {"$set": {"state": "done"}}
 
     def work(_):
-        claims = iter(lambda: jobs.find_one_and_update(filter, update, "rank"), None)
+        claims = iter(lambda: jobs.find_one_and_update(filter, update, sort="rank"), None)
         return [job["rank"] for job in claims]
 
     assert sorted(sum(run_threads(work, 6), [])) == list(range(JOBS))
@@ -184,5 +184,5 @@ def test_default_converts_the_iterators_of_a_claim_once(url, jobs):
     jobs.put_many((id, {"name": id}) for id in "ab")
     with velocity.connect(url, timeout=TIMEOUT, default=list) as db:
         others, pipeline = {"name": {"$nin": iter("a")}}, [{"$set": {"tags": iter("xy")}}]
-        job = db[jobs.name].find_one_and_update(others, pipeline, "name")
+        job = db[jobs.name].find_one_and_update(others, pipeline, sort="name")
     assert (job.id, job["tags"]) == ("b", ["x", "y"])

@@ -95,7 +95,7 @@ def test_claims_count_nothing_and_read_by_index(adapter):
     for _ in range(30):
         add(adapter, env={"k": "v"})
     plan = adapter.db["processes"].explain(
-        candidates(COLONY, TYPE, (None, "e"), "", *SIZES), QUEUE_ORDER, 1
+        candidates(COLONY, TYPE, (None, "e"), "", *SIZES), sort=QUEUE_ORDER, limit=1
     )
     assert (plan["index"], plan["order"]) == (["queue"], "index"), plan
     assert plan["documents_examined"] <= 2, plan

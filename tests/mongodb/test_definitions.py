@@ -35,7 +35,7 @@ WRITES = {
     "$set": lambda c, n: c.update("a", {"$set": {"n": n}}),
     "pipeline": lambda c, n: c.update("a", [{"$set": {"n": {"$literal": n}}}]),
     "swap": lambda c, n: c.compare_and_swap("a", {"n": 1}, {"n": n}),
-    "claim": lambda c, n: c.find_one_and_update({"n": 1}, {"$set": {"n": n}}, "n"),
+    "claim": lambda c, n: c.find_one_and_update({"n": 1}, {"$set": {"n": n}}, sort="n"),
     "upsert": lambda c, n: c.find_one_and_update({"m": 1}, {"$set": {"n": n}}, upsert=True),
     "put_many": lambda c, n: c.put_many([("a", {"n": n}), ("new", {"n": 5})]),
     "update_where": lambda c, n: c.update_where({"n": 1}, {"n": n}),

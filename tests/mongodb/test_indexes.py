@@ -60,10 +60,12 @@ def check(pair, filter, sort=None, limit=None):
     """Return the number of documents that MongoDB examines for a small, correct result."""
     pair[1].find_one(filter)  # the first query of a time samples the field's types
     with received() as documents:
-        expected, found = ({each.id for each in its.find(filter, sort, limit)} for its in pair)
+        expected, found = (
+            {each.id for each in its.find(filter, sort=sort, limit=limit)} for its in pair
+        )
     assert found == expected
     assert 0 < len(found) <= len(documents) <= FEW
-    return pair[1].explain(filter, sort, limit)["documents_examined"]
+    return pair[1].explain(filter, sort=sort, limit=limit)["documents_examined"]
 
 
 @pytest.mark.parametrize(

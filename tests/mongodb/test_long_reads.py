@@ -116,11 +116,16 @@ def test_resumed_cursors_equal_the_embedded_engine(cluster, db, indexes):
             chosen = random.sample(paths, random.choice([0, 1, 1, 2, 2, 3]))
             sort = [(path, random.choice([1, -1])) for path in chosen]
             limit, offset = random.choice([None, None, 70]), random.choice([0, 0, 7, 101])
-            case = random.choice(filters), sort, limit, offset
-            found = interrupted(cluster, theirs.cursor(*case, batch_size=20), 20)
+            case = {
+                "filter": random.choice(filters),
+                "sort": sort,
+                "limit": limit,
+                "offset": offset,
+            }
+            found = interrupted(cluster, theirs.cursor(**case, batch_size=20), 20)
             keys = [
                 [sort_key({**each.fields, "_id": each.id}, sort) for each in documents]
-                for documents in (found, ours.find(*case))
+                for documents in (found, ours.find(**case))
             ]
             assert keys[0] == keys[1], case
             assert len({d.id for d in found} & {d.id for d in ours.find(case[0])}) == len(found)
@@ -133,7 +138,7 @@ def test_a_resumed_cursor_repeats_no_list_that_matches_a_later_range(cluster, db
     items.put_many(
         (id, {"x": [-1, n % 3, 5] if n % 7 else [n % 3]}) for n, id in enumerate(IDS[:300])
     )
-    cursor = items.cursor({"x": {"$gte": 0}}, sort, batch_size=20)
+    cursor = items.cursor({"x": {"$gte": 0}}, sort=sort, batch_size=20)
     found = cursor.fetchmany(30)
     assert cluster.lose_cursors()
     assert sorted(each.id for each in [*found, *cursor]) == IDS[:300]
@@ -160,14 +165,17 @@ def test_limited_sorts_of_all_types_equal_the_embedded_engine(db):
             each.put_many(documents)
         for sort in (["-s", "_id"], ["s", "-_id"]):
             for offset in range(len(documents)):
-                ours, theirs = ([d.id for d in each.find({}, sort, 1, offset)] for each in both)
+                ours, theirs = (
+                    [d.id for d in each.find({}, sort=sort, limit=1, offset=offset)]
+                    for each in both
+                )
                 assert theirs == ours, (sort, offset)
 
 
 def test_a_transaction_counts_only_when_its_total_is_read(cluster, db, events):
     with cluster.examining(100), db.transaction() as tx:
         tx.put("events", "new", {"at": -1})
-        page = tx.find("events", {"at": {"$gte": -1}}, "at", 2)
+        page = tx.find("events", {"at": {"$gte": -1}}, sort="at", limit=2)
     try:
         assert page.total == SIZE + 1
     finally:
@@ -190,7 +198,7 @@ def test_the_first_batch_and_each_resumption_examine_few_documents(cluster, even
 
 def test_deep_pages(cluster, events):
     with cluster.examining(50):
-        assert events.find({"at": {"$gte": 1900}}, "at", 5)[0].id == "1900"
+        assert events.find({"at": {"$gte": 1900}}, sort="at", limit=5)[0].id == "1900"
     with received() as documents:
         assert events.find(sort=["o.x", "o.y"], limit=5, offset=1900)[0].id == "1900"
     assert len(documents) == 6
@@ -294,7 +302,7 @@ def test_a_scan_keeps_its_page_beside_writes_outside_it(db, reverse):
 
 
 def begun(events):
-    reads = [events.scan(), events.cursor({"at": {"$gte": 0}}, "at", batch_size=100)]
+    reads = [events.scan(), events.cursor({"at": {"$gte": 0}}, sort="at", batch_size=100)]
     assert [next(each).id for each in reads] == [IDS[0]] * 2
     return reads
 

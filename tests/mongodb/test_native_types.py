@@ -128,7 +128,7 @@ def test_a_range_stays_in_its_class_of_times(orders, indexed):
 def test_a_range_of_dates_reads_only_its_index_entries(orders):
     orders.create_index("day")
     orders.put_many((str(n), {"day": DAY + timedelta(n)}) for n in range(-200, 200))
-    plan = orders.explain({"day": {"$gte": DAY, "$lt": date(2026, 4, 1)}}, "day")
+    plan = orders.explain({"day": {"$gte": DAY, "$lt": date(2026, 4, 1)}}, sort="day")
     assert (plan["plan"], plan["order"], plan["documents_examined"]) == ("index", "index", 31)
 
 

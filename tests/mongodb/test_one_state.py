@@ -46,7 +46,7 @@ READS = {
     "find by ids": lambda c: rounds(c.find({"_id": {"$gte": ""}})),
     "find sorted in the client": lambda c: rounds(c.find(sort="key", limit=SIZE)),
     "cursor": lambda c: rounds(c.cursor()),
-    "indexed cursor": lambda c: rounds(c.cursor({"n": {"$gte": 0}}, "n")),
+    "indexed cursor": lambda c: rounds(c.cursor({"n": {"$gte": 0}}, sort="n")),
     "cursor sorted in the client": lambda c: rounds(c.cursor(sort="key")),
     "distinct": lambda c: [each["round"] for each in c.distinct("mark")],
     "pipeline": lambda c: rounds(c.aggregate([{"$unset": "n"}])),
@@ -245,7 +245,7 @@ def test_a_later_index_does_not_change_the_order_of_a_snapshot(db, items):
 
 def test_a_cursor_keeps_its_state_while_indexes_change(db):
     left, round = db["left"], advance(db)
-    cursor = left.cursor({"n": {"$gte": 0}}, "n", batch_size=20)
+    cursor = left.cursor({"n": {"$gte": 0}}, sort="n", batch_size=20)
     advance(db)
     left.drop_index(left.indexes[0].name)
     left.create_index("n")

@@ -117,7 +117,7 @@ CALLS = {
     "$slice": lambda pages: pages.find(fields={"n": 1, "list": {"$slice": [1, 1]}}),
     "$elemMatch": lambda pages: pages.find(fields={"list": {"$elemMatch": {"$gt": 0}}}),
     "expression": lambda pages: pages.find(fields={"m": {"$add": ["$n", 1]}}),
-    "cursor": lambda pages: list(pages.cursor(RESIDUAL, "key", fields=["n"])),
+    "cursor": lambda pages: list(pages.cursor(RESIDUAL, sort="key", fields=["n"])),
     "count": lambda pages: pages.count(RESIDUAL),
     "distinct": lambda pages: pages.distinct("n", RESIDUAL),
     "column": lambda pages: len(pages.column("o.n")),

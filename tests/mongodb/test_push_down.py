@@ -149,21 +149,21 @@ INDEXED = {
 @pytest.mark.parametrize("name", INDEXED)
 def test_mongodb_uses_our_indexes(jobs, name):
     filter, sort, index = INDEXED[name]
-    plan = jobs.explain(filter, sort, limit=10)
+    plan = jobs.explain(filter, sort=sort, limit=10)
     assert plan["index"] == [index] and plan["order"] == (sort and "index"), plan
     assert 0 < plan["returned"] <= plan["documents_examined"], plan
     assert plan["documents_examined"] <= 11 * len(plan["mongodb"]["shards"]), plan
 
 
 def test_without_an_index_mongodb_examines_every_document(jobs):
-    plan = jobs.explain({"plain": 4}, "at", limit=10)
+    plan = jobs.explain({"plain": 4}, sort="at", limit=10)
     assert (plan["plan"], plan["order"], plan["documents_examined"]) == ("scan", "sort", SIZE)
 
 
 @pytest.mark.parametrize("sort", [None, "tags", "state", "-state", "plain"])
 def test_ties_have_one_order_on_all_shards(jobs, sort):
     """Without one, the router merges equal keys in the order in which the shards reply."""
-    plan = jobs.explain({"tags": "t7"}, sort, limit=5)
+    plan = jobs.explain({"tags": "t7"}, sort=sort, limit=5)
     assert plan["mongodb"]["sort"][-1][0] == "_id"
 
 
@@ -172,7 +172,7 @@ def test_ties_have_one_order_on_all_shards(jobs, sort):
 GROUP = {"$group": {"_id": "$state", "n": {"$avg": "$n"}, "last": {"$max": "$at"}}}
 TRANSFERS = {
     "limit": (lambda jobs: len(jobs.find(limit=5)), 5, 6),
-    "offset": (lambda jobs: len(jobs.find({"plain": 1}, "-name", 5, 200)), 5, 6),
+    "offset": (lambda jobs: len(jobs.find({"plain": 1}, sort="-name", limit=5, offset=200)), 5, 6),
     "find_one": (lambda jobs: jobs.find_one(sort="-plain")["plain"], 9, 2),
     "total": (lambda jobs: jobs.find({"plain": 1}, limit=1).total, 300, 3),
     "len": (len, SIZE, 1),
@@ -184,7 +184,7 @@ TRANSFERS = {
     "distinct": (lambda jobs: jobs.distinct("plain"), list(range(10)), 10),
     "explain": (lambda jobs: jobs.explain(pipeline=[GROUP])["returned"], SIZE, 4),
     "our filter": (lambda jobs: jobs.count({"plain": 2, **EVEN}), 300, 300),
-    "our filter and a limit": (lambda jobs: len(jobs.find(EVEN, "n", 5)), 5, 500),
+    "our filter and a limit": (lambda jobs: len(jobs.find(EVEN, sort="n", limit=5)), 5, 500),
 }
 
 

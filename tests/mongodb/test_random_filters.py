@@ -99,8 +99,8 @@ def test_sorts_by_positions_agree(pair, path, direction):
     sort = [(path, direction)]
     for filter in ({}, {path: {"$ne": None}}, {path: {"$gte": 1}}, {"flat": 2}):
         for limit in (3, None):
-            found = (its.find(filter, sort, limit, 1) for its in pair)
+            found = (its.find(filter, sort=sort, limit=limit, offset=1) for its in pair)
             ours, theirs = ([sort_key(each.fields, sort) for each in page] for page in found)
             assert theirs == ours, (filter, limit)
-        with pair[1].cursor(filter, sort, offset=1) as cursor:
+        with pair[1].cursor(filter, sort=sort, offset=1) as cursor:
             assert [sort_key(each.fields, sort) for each in cursor] == ours, filter

@@ -42,7 +42,7 @@ def check_sort(ours, theirs, make, tally) -> None:
     limit, offset = make.choice([None, 1, 3, 10]), make.choice([0, 0, 2, 30])
 
     def found(collection):
-        documents = collection.find(filter, sort, limit, offset)
+        documents = collection.find(filter, sort=sort, limit=limit, offset=offset)
         return [sort_key({**each.fields, "_id": each.id}, sort) for each in documents]
 
     def aggregated(collection):

@@ -119,7 +119,7 @@ def test_write_skew_on_absent_ids_is_rejected(db, other, broken):
 SEARCHES = {
     "count": lambda tx: tx.count("c", {"room": 1}),
     "find": lambda tx: list(tx.find("c", {"room": 1})),
-    "find_one": lambda tx: tx.find_one("c", {"$expr": {"$eq": ["$room", 1]}}, "room"),
+    "find_one": lambda tx: tx.find_one("c", {"$expr": {"$eq": ["$room", 1]}}, sort="room"),
     "scan": lambda tx: list(tx.scan("c", end="m")),
 }
 

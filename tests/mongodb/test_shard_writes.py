@@ -15,7 +15,7 @@ from velocity.py.mongodb.writes.filtered import ShardWrite
 ODD, INC = {"odd": 1}, {"$inc": {"n": 1000}}
 CALLS = {
     "merge": lambda c: c.update_where(ODD, {"seen": True}),
-    "operators": lambda c: c.update_where(None, {**INC, "$push": {"log.lines": "x"}}),
+    "operators": lambda c: c.update_where({}, {**INC, "$push": {"log.lines": "x"}}),
     "positional": lambda c: c.update_where({"tags": 2}, {"$inc": {"tags.$": 1}}),
     "update with a limit": lambda c: c.update_where(ODD, INC, limit=3),
     "delete": lambda c: c.delete_where(ODD),
@@ -79,7 +79,7 @@ def test_an_error_in_one_match_changes_none(db):
 def test_an_update_in_the_client_is_reported(db):
     rows = filled(db, 1100)
     with pytest.warns(velocity.PerformanceWarning, match="the client computes the update"):
-        assert rows.update_where(None, [{"$set": {"copy": "$n"}}]) == 1100
+        assert rows.update_where({}, [{"$set": {"copy": "$n"}}]) == 1100
 
 
 @pytest.mark.parametrize("attempts", [1, 3])

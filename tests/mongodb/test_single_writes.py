@@ -126,7 +126,7 @@ WRITES = {
     "update": lambda c, fields: c.update("a", fields),
     "$set": lambda c, fields: c.update("a", {"$set": fields}),
     "swap": lambda c, fields: c.compare_and_swap("a", {}, fields),
-    "claim": lambda c, fields: c.find_one_and_update({}, {"$set": fields}, "n"),
+    "claim": lambda c, fields: c.find_one_and_update({}, {"$set": fields}, sort="n"),
     "rewrite": lambda c, fields: c.update("a", {"$set": fields, "$unset": {"other": 1}}),
     "batch": lambda c, fields: c.put_many([("a", fields), ("b", {"n": 1})]),
 }
@@ -189,7 +189,7 @@ def test_an_expired_document_is_absent_while_mongodb_still_stores_it(db, url):
         assert after_expiry(later, lambda: jobs.get("a")) is None
         assert (len(jobs), list(jobs), jobs.find().total, jobs.distinct("n")) == (0, [], 0, [])
         assert jobs.get_many("a b".split()) == [None, None]
-        assert jobs.find_one_and_update({}, {"$inc": {"n": 1}}, "n") is None
+        assert jobs.find_one_and_update({}, {"$inc": {"n": 1}}, sort="n") is None
         assert jobs.find_one_and_delete({}) is None
         assert not jobs.delete("a") and not jobs.compare_and_swap("a", {"n": 1}, {}).success
         for write in ("replace", "update", "$set", "rewrite"):

@@ -16,8 +16,8 @@ def assert_order(collection, sort, ids, **filter) -> None:
         pipeline = [{"$match": filter}, {"$sort": dict(sort)}, *rest]
         assert [each["_id"] for each in collection.aggregate(pipeline)] == ids
     for limit in (None, 1):
-        assert [each.id for each in collection.find(filter, sort, limit)] == ids[:limit]
-    with collection.cursor(filter, sort) as cursor:
+        assert [each.id for each in collection.find(filter, sort=sort, limit=limit)] == ids[:limit]
+    with collection.cursor(filter, sort=sort) as cursor:
         assert [each.id for each in cursor] == ids
     assert collection.find_one_and_update(filter, {"$set": {"m": 1}}, sort=sort).id == ids[0]
     assert collection.find_one_and_delete(filter, sort=sort).id == ids[0]

@@ -71,7 +71,7 @@ def open_cursors(things) -> list:
 ABANDONED = {
     "scan": lambda things: next(things.scan()),
     "iteration": lambda things: next(iter(things)),
-    "limit of our engine": lambda things: things.find(EVERY, "n", limit=1),
+    "limit of our engine": lambda things: things.find(EVERY, sort="n", limit=1),
     "sort by our engine": lambda things: things.find(sort="bytes", limit=1),
     "later limit": lambda things: things.aggregate([ALL, {"$unset": "text"}, {"$limit": 1}]),
     "nested pipeline": lambda things: things.aggregate(
@@ -115,7 +115,9 @@ def test_expired_documents_are_invisible_to_every_query(shop):
     assert len(things) == 1
     for filter in ({}, {"n": {"$lt": 5}}, {"_id": {"$in": ["gone", "live"]}}, {"same": 1}, EVERY):
         assert [each.id for each in things.find(filter)] == ["live"]
-        assert things.find_one(filter, "n").id == things.find_one(filter, "n.0").id == "live"
+        assert (
+            things.find_one(filter, sort="n").id == things.find_one(filter, sort="n.0").id == "live"
+        )
         assert things.count(filter) == things.explain(filter)["returned"] == 1
         assert things.distinct("n", filter) == things.column("n", filter).tolist() == [2]
         for stage in (

@@ -245,7 +245,7 @@ def test_claims_transfer_only_the_selected_fields(db, fields):
     filter, update = {"n": {"$gt": 0}}, {"$inc": {"n": 1}}
     calls = [
         lambda c: c.find_one_and_update({"_id": "a"}, update, fields=fields),
-        lambda c: c.find_one_and_update(filter, update, "n", return_new=False, fields=fields),
+        lambda c: c.find_one_and_update(filter, update, sort="n", return_new=False, fields=fields),
         lambda c: c.find_one_and_delete(filter, fields=fields),
     ]
     with velocity.open() as reference:

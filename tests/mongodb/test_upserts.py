@@ -22,7 +22,9 @@ CLIENTS, ROUNDS = 12, 4
 INC = {"$inc": {"n": 1}}
 UPSERTS = [
     lambda db, name, filter: db[name].find_one_and_update(filter, INC, upsert=True),
-    lambda db, name, filter: db[name].find_one_and_update(filter, INC, None, True, False),
+    lambda db, name, filter: db[name].find_one_and_update(
+        filter, INC, sort=None, upsert=True, return_new=False
+    ),
     lambda db, name, filter: db[name].update_where(filter, INC, upsert=True),
     lambda db, name, filter: db.batch(
         [BatchOperation("update", name, filter=filter, fields=INC, upsert=True)]

@@ -62,9 +62,13 @@ def check_queries(rng, things, documents, pool):
         for _ in range(2):  # the second call has a cached plan
             assert sorted(each.id for each in things.find(filter)) == expected, filter
             assert things.count(filter) == len(expected), filter
-            assert [keys[each.id] for each in things.find(filter, {"v": sign}, limit)] == first
+            assert [
+                keys[each.id] for each in things.find(filter, sort={"v": sign}, limit=limit)
+            ] == first
         if rng.random() < 0.2:
-            assert [keys[each.id] for each in things.cursor(filter, {"v": sign}, limit)] == first
+            assert [
+                keys[each.id] for each in things.cursor(filter, sort={"v": sign}, limit=limit)
+            ] == first
             rows = in_python(things, [{"$match": filter}, {"$sort": {"v": sign}}])
             assert [keys[row["_id"]] for row in rows[:limit]] == first
     assert ranks(things.distinct("v")) == sorted({v for each in ranked.values() for v in each["v"]})
@@ -182,7 +186,7 @@ def test_groups(scratch, rng, count, kind):
         matches = [len(groups[each]) for each in groups if holds([each], "$gte", key)]
         assert things.count({"k": {"$gte": key}}) == sum(matches)
     for sign in (1, -1) * 3:
-        found = [rank(each["v"]) for each in things.find(None, {"v": sign}, 5)]
+        found = [rank(each["v"]) for each in things.find(None, sort={"v": sign}, limit=5)]
         assert found == sorted(ranks([each["v"] for each in documents]))[::sign][:5]
 
 

@@ -83,12 +83,12 @@ def test_cached_plans_agree_with_the_oracle(count, seed):
                 found = c.find(filter)
                 assert len({doc.id for doc in found}) == len(found) == right, filter
                 sort = chance.choice(["a", ["-b", "a"], "-c"])
-                assert len(c.find(filter, sort)) == right, filter
-                first = c.find_one(filter, sort)
+                assert len(c.find(filter, sort=sort)) == right, filter
+                first = c.find_one(filter, sort=sort)
                 assert (first is not None) == (right > 0)
-                assert len(c.find(filter, sort, limit=7, offset=3)) == min(7, max(right - 3, 0)), (
-                    filter
-                )
+                assert len(c.find(filter, sort=sort, limit=7, offset=3)) == min(
+                    7, max(right - 3, 0)
+                ), filter
                 filter = with_other_values(filter, chance)
 
 

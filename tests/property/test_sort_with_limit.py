@@ -66,7 +66,9 @@ def test_pages_concatenate_to_the_sorted_result(kind, seed, index, descending):
                 size = chance.choice([1, 7, 60])
                 for _ in range(3):  # columns are cached from the second read on
                     pages = [
-                        list(c.find(filter, "-k" if descending else "k", limit=size, offset=at))
+                        list(
+                            c.find(filter, sort="-k" if descending else "k", limit=size, offset=at)
+                        )
                         for at in range(0, len(whole), size)
                     ]
                     found = [doc for page in pages for doc in page]
@@ -81,7 +83,7 @@ def test_the_least_integers_are_found_in_cached_columns(least, sort):
         c = db.create_collection("c")
         c.put_many((f"d{n}", {"k": least}) for n in range(COUNT))
         for _ in range(3):
-            assert [doc["k"] for doc in c.find({}, sort, limit=3)] == [least] * 3
+            assert [doc["k"] for doc in c.find({}, sort=sort, limit=3)] == [least] * 3
 
 
 def test_top_result_is_correct_during_concurrent_writes():
@@ -102,7 +104,7 @@ def test_top_result_is_correct_during_concurrent_writes():
                 return
             try:
                 for _ in range(400):
-                    first = c.find_one({}, "-k")
+                    first = c.find_one({}, sort="-k")
                     assert first["k"] >= 50
             finally:
                 done.set()
@@ -117,5 +119,5 @@ def test_top_result_excludes_expired_documents():
         for turn in range(50):
             c.put(f"short{turn}", {"k": 1000}, ttl=0.001)
             before = datetime.now(UTC)
-            doc = c.find_one({}, "-k")
+            doc = c.find_one({}, sort="-k")
             assert doc["k"] == 499 or doc.expires > before

@@ -55,4 +55,4 @@ def test_the_plan_is_that_of_the_sort_that_was_used(db, sort, used):
     with console(db) as page:
         found = fetch(page.url, "documents", collection="items", filter='{"a": 1}', sort=sort)
     assert found["sort"] == used
-    assert found["plan"] == db["items"].explain({"a": 1}, used, 51)
+    assert found["plan"] == db["items"].explain({"a": 1}, sort=used, limit=51)

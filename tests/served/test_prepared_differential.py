@@ -116,7 +116,7 @@ class Comparison:
         assert (repr(found.fields), found.version) == (repr(expected.fields), expected.version)
 
     def run(self, verb, filter, sort, limit, fields):
-        matches = self.model.find(filter, sort).documents
+        matches = self.model.find(filter, sort=sort).documents
         if verb == "count":
             assert self.call(verb, filter) == len(matches)
         elif verb == "find":

@@ -24,12 +24,15 @@ def work_on(db):
     waiting = jobs.count(QUEUE)
     first = 100 - waiting
     later = {**QUEUE, "priority": {"$gt": first}, "by": None}
-    assert [each["priority"] for each in jobs.find(later, "priority", 2)] == [first + 1, first + 2]
-    assert jobs.find_one(QUEUE, "priority", fields=["priority"]).fields == {"priority": first}
-    assert jobs.find_one_and_update(QUEUE, {"state": "running"}, "priority").id == str(first)
+    assert [each["priority"] for each in jobs.find(later, sort="priority", limit=2)] == [
+        first + 1,
+        first + 2,
+    ]
+    assert jobs.find_one(QUEUE, sort="priority", fields=["priority"]).fields == {"priority": first}
+    assert jobs.find_one_and_update(QUEUE, {"state": "running"}, sort="priority").id == str(first)
     update = {"$set": {"state": "running"}, "$inc": {"tries": 1}}
-    assert jobs.find_one_and_update(QUEUE, update, "priority")["tries"] == 1
-    assert jobs.find_one_and_delete(QUEUE, "priority").id == str(first + 2)
+    assert jobs.find_one_and_update(QUEUE, update, sort="priority")["tries"] == 1
+    assert jobs.find_one_and_delete(QUEUE, sort="priority").id == str(first + 2)
     assert jobs.count(QUEUE) == waiting - 3
 
 

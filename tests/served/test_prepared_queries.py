@@ -66,18 +66,22 @@ def test_native_operands_run_in_the_core(served):
 
 def test_claims_return_the_new_the_old_or_no_document(served):
     jobs = served.client["jobs"]
-    served.in_python(jobs.find_one_and_update, QUEUE, RUNNING, "priority")
-    new = served.in_core(jobs.find_one_and_update, QUEUE, {"$set": RUNNING}, "priority")
-    old = served.in_core(jobs.find_one_and_update, QUEUE, RUNNING, "priority", return_new=False)
+    served.in_python(jobs.find_one_and_update, QUEUE, RUNNING, sort="priority")
+    new = served.in_core(jobs.find_one_and_update, QUEUE, {"$set": RUNNING}, sort="priority")
+    old = served.in_core(
+        jobs.find_one_and_update, QUEUE, RUNNING, sort="priority", return_new=False
+    )
     assert (new.id, new.version, new["state"]) == ("1", 2, "running")
     assert (old.id, old.version, old["state"]) == ("2", 1, "waiting")
-    assert served.in_core(jobs.find_one_and_update, {"state": "no"}, RUNNING, "priority") is None
+    assert (
+        served.in_core(jobs.find_one_and_update, {"state": "no"}, RUNNING, sort="priority") is None
+    )
     inserted = served.in_python(
-        jobs.find_one_and_update, {"state": "no"}, {"by": 1}, "priority", True
+        jobs.find_one_and_update, {"state": "no"}, {"by": 1}, sort="priority", upsert=True
     )
     assert inserted.fields == {"state": "no", "by": 1}
-    served.in_python(jobs.find_one_and_delete, QUEUE, "priority")
-    assert served.in_core(jobs.find_one_and_delete, QUEUE, "priority").id == "4"
+    served.in_python(jobs.find_one_and_delete, QUEUE, sort="priority")
+    assert served.in_core(jobs.find_one_and_delete, QUEUE, sort="priority").id == "4"
     assert "4" not in served.db["jobs"]
 
 
@@ -86,10 +90,12 @@ def test_pages_continue_the_order_of_the_first(served):
     served.db["jobs"].put_many((f"x{n}", {"tries": 1}) for n in range(500))
     jobs = served.client["jobs"]
     pages = [served.in_python(jobs.find, {"tries": 0}, limit=20)]
-    pages += [served.in_core(jobs.find, {"tries": 0}, None, 20, offset) for offset in (20, 40)]
+    pages += [
+        served.in_core(jobs.find, {"tries": 0}, limit=20, offset=offset) for offset in (20, 40)
+    ]
     assert [id for page in pages for id in ids(page)] == ids(served.db["jobs"].find({"tries": 0}))
     assert [(page.has_more, page.total) for page in pages] == [(True, 50), (True, 50), (False, 50)]
-    assert jobs.find({"tries": 0}, None, 20, 60).total == 50
+    assert jobs.find({"tries": 0}, limit=20, offset=60).total == 50
 
 
 @pytest.mark.parametrize(
@@ -108,29 +114,29 @@ def test_pages_continue_the_order_of_the_first(served):
 def test_a_claim_that_fails_has_the_error_of_an_embedded_one(served, update, error):
     local, jobs = served.db["jobs"], served.client["jobs"]
     local.create_index(["priority", "by"], unique=True)
-    jobs.find_one_and_update(QUEUE, RUNNING, "priority")
-    served.in_core(jobs.find_one_and_update, QUEUE, RUNNING, "priority")
+    jobs.find_one_and_update(QUEUE, RUNNING, sort="priority")
+    served.in_core(jobs.find_one_and_update, QUEUE, RUNNING, sort="priority")
     with pytest.raises(error) as expected:
-        local.find_one_and_update(QUEUE, update, "priority")
+        local.find_one_and_update(QUEUE, update, sort="priority")
     with pytest.raises(error) as raised:
-        jobs.find_one_and_update(QUEUE, update, "priority")
+        jobs.find_one_and_update(QUEUE, update, sort="priority")
     assert str(raised.value) == str(expected.value)
     assert local["2"].version == 1
 
 
 def test_invalid_arguments_are_reported_for_a_prepared_shape(served):
     jobs = served.client["jobs"]
-    jobs.find(QUEUE, "priority", 1)
-    jobs.find_one_and_update(QUEUE, RUNNING, "priority")
+    jobs.find(QUEUE, sort="priority", limit=1)
+    jobs.find_one_and_update(QUEUE, RUNNING, sort="priority")
     for arguments in ({"limit": -1}, {"limit": True}, {"limit": 1, "offset": -1}):
         with pytest.raises(QueryError):
-            jobs.find(QUEUE, "priority", **arguments)
+            jobs.find(QUEUE, sort="priority", **arguments)
     with pytest.raises(QueryError):  # also if nothing matches
-        jobs.find_one_and_update({"state": "no"}, {"$inc": {"tries": "1"}}, "priority")
+        jobs.find_one_and_update({"state": "no"}, {"$inc": {"tries": "1"}}, sort="priority")
     with pytest.raises(ConsistencyError):
-        jobs.find(QUEUE, "priority", 1, consistency="strong")
-    served.in_python(jobs.find, QUEUE, "priority", 1, consistency="local")
-    served.in_core(jobs.find, QUEUE, "priority", 1, consistency="local")
+        jobs.find(QUEUE, sort="priority", limit=1, consistency="strong")
+    served.in_python(jobs.find, QUEUE, sort="priority", limit=1, consistency="local")
+    served.in_core(jobs.find, QUEUE, sort="priority", limit=1, consistency="local")
 
 
 def test_a_changed_index_is_planned_again(served):
@@ -188,8 +194,11 @@ def test_documents_and_indexes_on_disk_are_read(address, tmp_path):
             for n in range(0, 5000, 500):
                 query = {**QUEUE, "priority": {"$gte": n}}
                 run = served.in_core if n else served.in_python
-                assert run(jobs.find_one_and_update, query, RUNNING, "priority").id == str(n)
-                assert ids(run(jobs.find, query, "priority", 2)) == [str(n + 1), str(n + 2)]
+                assert run(jobs.find_one_and_update, query, RUNNING, sort="priority").id == str(n)
+                assert ids(run(jobs.find, query, sort="priority", limit=2)) == [
+                    str(n + 1),
+                    str(n + 2),
+                ]
 
 
 @pytest.mark.slow
@@ -209,11 +218,11 @@ def test_the_number_of_statements_is_bounded(tmp_path):
 @pytest.mark.parametrize("sync", [False, True])
 def test_calls_are_counted_and_slow_ones_logged(address, tmp_path, sync):
     def calls(jobs):
-        jobs.find(QUEUE, "priority", 2)
+        jobs.find(QUEUE, sort="priority", limit=2)
         jobs.find_one(QUEUE)
         jobs.count(QUEUE)
-        jobs.find_one_and_update(QUEUE, RUNNING, "priority")
-        jobs.find_one_and_delete(QUEUE, "priority")
+        jobs.find_one_and_update(QUEUE, RUNNING, sort="priority")
+        jobs.find_one_and_delete(QUEUE, sort="priority")
 
     def observed(jobs):
         before = db.calls()
@@ -234,15 +243,15 @@ def test_roles_apply_to_prepared_statements(address):
     with velocity.open(access=GRANTS) as db, serving(db, address, WRITER) as served:
         fill_queue(db, 50)
         for _ in range(2):
-            served.client["jobs"].find_one_and_update(QUEUE, RUNNING, "priority")
-            served.client["jobs"].find_one_and_delete(QUEUE, "priority")
+            served.client["jobs"].find_one_and_update(QUEUE, RUNNING, sort="priority")
+            served.client["jobs"].find_one_and_delete(QUEUE, sort="priority")
             served.client["jobs"].count(QUEUE)
         assert served.server._queries.statements.executed == 3
         with velocity.connect(*served.server.addresses, token=READER) as reader:
             with pytest.raises(PermissionDeniedError):
-                reader["jobs"].find_one_and_update(QUEUE, RUNNING, "priority")
+                reader["jobs"].find_one_and_update(QUEUE, RUNNING, sort="priority")
             with pytest.raises(PermissionDeniedError):
-                reader["jobs"].find_one_and_delete(QUEUE, "priority")
+                reader["jobs"].find_one_and_delete(QUEUE, sort="priority")
             assert served.in_core(reader["jobs"].count, QUEUE) == 46
         with velocity.connect(*served.server.addresses, token=f"{WRITER} jobs") as other:
             secrets = db.create_collection("secrets")
@@ -258,22 +267,22 @@ def test_timeouts_apply_to_prepared_statements(address):
     with velocity.open(query_timeout=1e-9) as db, serving(db, address) as served:
         fill_queue(db, 50)
         jobs = served.client["jobs"]
-        jobs.find_one_and_update(QUEUE, RUNNING, "priority", timeout=3600)
-        served.in_core(jobs.find_one_and_update, QUEUE, RUNNING, "priority", timeout=3600)
+        jobs.find_one_and_update(QUEUE, RUNNING, sort="priority", timeout=3600)
+        served.in_core(jobs.find_one_and_update, QUEUE, RUNNING, sort="priority", timeout=3600)
         with pytest.raises(QueryTimeoutError):
-            jobs.find_one_and_update(QUEUE, RUNNING, "priority")
+            jobs.find_one_and_update(QUEUE, RUNNING, sort="priority")
         assert db["jobs"].count(QUEUE) == 48
 
 
 def test_threads_claim_each_job_once_while_indexes_change(address):
     def claim_all():
         jobs = served.client["jobs"]
-        return ids(iter(lambda: jobs.find_one_and_update(QUEUE, RUNNING, "priority"), None))
+        return ids(iter(lambda: jobs.find_one_and_update(QUEUE, RUNNING, sort="priority"), None))
 
     with velocity.open() as db, serving(db, address) as served, ThreadPoolExecutor() as threads:
         local = fill_queue(db, 600)
-        served.client["jobs"].find_one_and_update({"state": "no"}, RUNNING, "priority")
-        served.in_core(served.client["jobs"].find_one_and_update, QUEUE, {"by": 1}, "priority")
+        served.client["jobs"].find_one_and_update({"state": "no"}, RUNNING, sort="priority")
+        served.in_core(served.client["jobs"].find_one_and_update, QUEUE, {"by": 1}, sort="priority")
         workers = [threads.submit(claim_all) for _ in range(3)]
         for _ in range(10):
             local.drop_index(local.create_index("priority", where=QUEUE))
@@ -285,9 +294,9 @@ def test_the_core_executes_the_calls_of_an_asyncio_client(served):
     async def claim_five():
         async with aio.connect(*served.server.addresses, timeout=DEADLINE) as db:
             jobs = await db.collection("jobs")
-            claims = (jobs.find_one_and_update(QUEUE, RUNNING, "priority") for _ in range(5))
+            claims = (jobs.find_one_and_update(QUEUE, RUNNING, sort="priority") for _ in range(5))
             return await asyncio.gather(*claims)
 
-    served.client["jobs"].find_one_and_update(QUEUE, RUNNING, "priority")
+    served.client["jobs"].find_one_and_update(QUEUE, RUNNING, sort="priority")
     assert sorted(ids(run_async(claim_five()))) == list("12345")
     assert served.server._queries.statements.executed == 5

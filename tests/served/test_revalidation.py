@@ -15,7 +15,7 @@ from velocity.py.api.transactions import revalidation
 
 def searching(db):
     tx = db.transaction()
-    tx.find("c", {"n": {"$lt": 5}}, "n", 2)
+    tx.find("c", {"n": {"$lt": 5}}, sort="n", limit=2)
     list(itertools.islice(tx.scan("c"), 2))
     tx.put("c", "total", {"total": tx.count("c", {"n": {"$lt": 5}})})
     return tx

@@ -134,7 +134,7 @@ QUERIES = of_accounts(
 STREAMS = of_accounts(
     {
         "cursor": lambda c: total(c.cursor(batch_size=50)),
-        "cursor indexed": lambda c: total(c.cursor(INDEXED, "balance", batch_size=50)),
+        "cursor indexed": lambda c: total(c.cursor(INDEXED, sort="balance", batch_size=50)),
         "aggregate_cursor": lambda c: joined(c.aggregate_cursor(JOIN, batch_size=50)),
         "export_file": exported,
         "export_file filtered": lambda c: exported(c, filter=INDEXED),

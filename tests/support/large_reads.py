@@ -86,9 +86,11 @@ def reads(db) -> dict:
         **{name: lambda each=each: orders.aggregate(each) for name, each in joins.items()},
         **{name: lambda each=each: products.aggregate(each) for name, each in pipelines.items()},
         "deep page": lambda: products.find(sort="n", offset=last, limit=1),
-        "deep page of an index": lambda: products.find({"indexed": {"$gte": 0}}, "n", 1, last),
+        "deep page of an index": lambda: products.find(
+            {"indexed": {"$gte": 0}}, sort="n", limit=1, offset=last
+        ),
         "fields": lambda: products.find(sort="n", limit=5000, fields=["n"]),
-        "explain": lambda: products.explain({}, "n", 1, last),
+        "explain": lambda: products.explain({}, sort="n", limit=1, offset=last),
         "distinct": lambda: products.distinct("same"),
         "sorted cursor": lambda: sum(1 for _ in products.cursor(sort="n")),
         "scan": lambda: sum(1 for _ in products.scan(limit=10**9)),

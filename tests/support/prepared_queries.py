@@ -89,7 +89,7 @@ def claim_jobs(directory: str, name: str, sync: bool) -> None:
         for line in sys.stdin:
             for _ in range(int(line)):
                 try:
-                    job = jobs.find_one_and_update(QUEUE, update, "priority")
+                    job = jobs.find_one_and_update(QUEUE, update, sort="priority")
                 except velocity.UnavailableError as error:
                     print(error.outcome, flush=True)
                 else:

@@ -148,6 +148,6 @@ class Workers:
                 assert db["effects"][key]["steps"] == list(range(db["effects"][key]["enqueued"]))
                 assert db["effects"][f"note {chain}"]["step"] in db["effects"][key]["steps"]
             for chain in range(CHAINS):
-                steps = db["effects"].find({"chain": chain}, "step").documents
+                steps = db["effects"].find({"chain": chain}, sort="step").documents
                 found = [(each["step"], each["runs"], each["last"]) for each in steps]
                 assert found and found == [(n, 1, n == len(found) - 1) for n in range(len(found))]

@@ -69,6 +69,7 @@ cdef class Document:
     cdef PyObject *_owner
     cdef PyObject *_id           # in a constructed document, else NULL
     cdef PyObject *_fields       # likewise; or `fields`, once accessed
+    cdef PyObject *_part_of      # the collection's name if a projection has returned it, or NULL
     cdef vel_names *_names
     cdef const uint8_t *_record  # in _metadata or the owner's memory; NULL if constructed
     cdef uint32_t _body_at, _body_size  # without a record, _body_at is the staleness in ms
@@ -81,6 +82,13 @@ cdef class Document:
 cdef inline object document_fields(Document d):
     """Return the fields that a write stores: `fields`, which the program may have modified."""
     return d.to_dict() if d._fields == NULL else <object>d._fields
+
+
+cdef inline void document_mark_part(Document d, object collection) noexcept:
+    """Requires a document that no other thread has yet."""
+    if d._part_of == NULL:
+        Py_INCREF(collection)
+        d._part_of = <PyObject *>collection
 
 
 cdef inline Py_ssize_t document_bytes(Document d) noexcept:
@@ -98,7 +106,7 @@ cdef inline Document document_begin(object owner, vel_names *names, const uint8_
         <PyTypeObject *>Document, extra - 8 * METADATA_COUNT))
     Py_INCREF(owner)
     d._owner = <PyObject *>owner
-    d._id = d._fields = NULL
+    d._id = d._fields = d._part_of = NULL
     d._names = names
     d._record = record
     d._body_at = <uint32_t>(record_id(record) - record) + record_id_size(record)

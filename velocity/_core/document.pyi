@@ -125,6 +125,7 @@ def _copied(
     times: list[int],
     read: Any = None,
     staleness: float = 0.0,
+    part_of: str | None = None,
 ) -> Document:
     """Rebuild a pickled or copied document, with its version and times. Used by `__reduce__`."""
 

@@ -399,7 +399,8 @@ cdef class Document:
         read, own, times = self.to_dict(), document_fields(self), self._times
         if self._record == NULL and self._metadata[4]:
             times.append(self._metadata[4])  # earlier releases read three, and no more arguments
-        return _copied, (self.id, own, self.version, times, None if read == own else read)
+        part = () if self._part_of == NULL else (0, <object>self._part_of)
+        return _copied, (self.id, own, self.version, times, None if read == own else read, *part)
 
     def __repr__(self):
         return f"Document({self.id!r}, {self.to_dict()!r}, version={self.version})"
@@ -408,7 +409,7 @@ cdef class Document:
         return list(self)
 
 
-def _copied(id, fields, version, times, read=None, double staleness=0):
+def _copied(id, fields, version, times, read=None, double staleness=0, part_of=None):
     """Rebuild a pickled or copied document as a constructed one with its version and times.
 
     A fourth time is that of `_as_revision`. `read` holds the fields as read, for the mapping
@@ -424,6 +425,8 @@ def _copied(id, fields, version, times, read=None, double staleness=0):
     if read is not None:
         Py_INCREF(read)
         d._owner = <PyObject *>read
+    if part_of is not None:
+        document_mark_part(d, part_of)
     return d
 
 
@@ -431,6 +434,7 @@ cdef void document_free(PyObject *o) noexcept:
     Py_XDECREF((<Document>o)._owner)
     Py_XDECREF((<Document>o)._id)
     Py_XDECREF((<Document>o)._fields)
+    Py_XDECREF((<Document>o)._part_of)
     PyObject_Free(o)
 
 

@@ -629,31 +629,31 @@ class QueryBase(QueryExecutor):
     def find(
         self,
         filter: Mapping[str, Any] | None = None,
+        *,
         sort: Any = None,
         limit: int | None = None,
         offset: int = 0,
         fields: Iterable[str] | None = None,
-        *,
         consistency: Any = None,
         timeout: float | timedelta | None = None,
     ) -> QueryResult: ...
     def find_one(
         self,
         filter: Mapping[str, Any] | None = None,
-        sort: Any = None,
         *,
+        sort: Any = None,
         fields: Iterable[str] | None = None,
         consistency: Any = None,
         timeout: float | timedelta | None = None,
     ) -> Document | None: ...
     def find_one_and_update(
         self,
-        filter: Mapping[str, Any] | None,
+        filter: Mapping[str, Any],
         update: Mapping[str, Any] | _Objects,
+        *,
         sort: Any = None,
         upsert: bool = False,
         return_new: bool = True,
-        *,
         fields: Iterable[str] | None = None,
         ttl: TimeToLive | None = None,
         array_filters: _Objects | None = None,
@@ -697,7 +697,7 @@ class MatchWriter(QueryBase):
     """The writes by filter of an embedded collection. Each falls back to that of Collection."""
     def update_where(
         self,
-        filter: Mapping[str, Any] | None,
+        filter: Mapping[str, Any],
         fields: Mapping[str, Any] | _Objects,
         *,
         limit: int | None = None,
@@ -709,7 +709,7 @@ class MatchWriter(QueryBase):
     ) -> int: ...
     def delete_where(
         self,
-        filter: Mapping[str, Any] | None,
+        filter: Mapping[str, Any],
         *,
         limit: int | None = None,
         batch_size: int | None = None,
@@ -718,9 +718,9 @@ class MatchWriter(QueryBase):
     ) -> int: ...
     def find_one_and_delete(
         self,
-        filter: Mapping[str, Any] | None,
-        sort: Any = None,
+        filter: Mapping[str, Any],
         *,
+        sort: Any = None,
         fields: Iterable[str] | None = None,
         consistency: Any = None,
         timeout: float | timedelta | None = None,
@@ -795,6 +795,38 @@ def prefetch_ids(c: CollectionBase, ids: list[str]) -> None:
 
 def as_pair(pair: Any) -> tuple[str, Fields]:
     """Convert an item of put_many to (id, fields). Raises SchemaError."""
+
+def check_update(update: object, id: object = None) -> int:
+    """Reject fields to merge into the document `id` that no query could find afterwards."""
+
+def check_filtered_write(filter: object, update: object = None) -> int:
+    """Reject a missing filter, and check the update of the matches."""
+
+def check_replacement(collection: object, id: object, fields: object) -> int:
+    """Check the fields that become a whole document of the named collection."""
+
+def check_swap(
+    collection: object,
+    id: object,
+    expected: object,
+    value: object,
+    version: object,
+    replace: object,
+    revision: object,
+) -> int:
+    """Check the arguments of compare_and_swap."""
+
+def checked_pair[T](collection: str, pair: T) -> T:
+    """Check an item of put_many, and return it."""
+
+def check_pairs(collection: str, pairs: Iterable[object]) -> None:
+    """Check a list of such items."""
+
+def checked_operation[T](operation: T) -> T:
+    """Check a BatchOperation or a comparison, and return it."""
+
+def as_parts[T](collection: str, fields: object, found: T) -> T:
+    """Return a query's document or result. If `fields` has projected it, mark it as partial."""
 
 class EditDeclinedError(Exception):
     """The core does not apply an update with operators. Nothing was changed, and the caller must
@@ -1034,8 +1066,8 @@ class TransactionBase:
         self,
         collection: str,
         filter: Mapping[str, Any] | None = None,
-        sort: Any = None,
         *,
+        sort: Any = None,
         fields: Iterable[str] | None = None,
         timeout: float | timedelta | None = None,
     ) -> Document | None: ...

@@ -12,7 +12,7 @@ from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.arguments import has_id_order, is_absent
-from velocity._core.errors import UsageWarning, VelocityError
+from velocity._core.errors import SchemaError, UsageWarning, VelocityError
 
 _LIBRARY_FILES = (os.path.dirname(os.path.dirname(__file__)) + os.sep, contextlib.__file__)
 
@@ -55,30 +55,11 @@ def warn_application(message: str, category: type[Warning] = UsageWarning) -> No
     warnings.warn(message, category, skip_file_prefixes=_LIBRARY_FILES)
 
 
-def check_positional_sort(method: str, sort: Any) -> None:
-    """Warn if a sort that is passed by position could be pymongo's projection."""
-    if type(sort) is not str and _is_projection(sort) and sort:
-        _warn(
-            f"this argument of {method} is the sort order, not a projection: {sort!r:.80}. Pass it "
-            "as fields=... to select fields, or as sort=... to sort"
-        )
-
-
-def _is_projection(sort: Any) -> bool:
-    if isinstance(sort, Mapping):
-        return -1 not in sort.values()
-    if isinstance(sort, (list, tuple)):
-        return all(isinstance(path, str) and not path.startswith("-") for path in sort)
-    return False
-
-
-def check_upsert(upsert: Any) -> None:
-    """Warn if the `upsert` of `find_one_and_update` is pymongo's sort, which has its position."""
-    if upsert is None or isinstance(upsert, (list, tuple, Mapping)):
-        _warn(
-            f"upsert must be a boolean, got {upsert!r:.80}. Pass the arguments of "
-            "find_one_and_update after the update by name, such as sort=... and upsert=True"
-        )
+def misplaced_arguments() -> TypeError:
+    return TypeError(
+        "the arguments after the filter and the update must be passed by name, such as sort=..., "
+        "limit=... or, for a projection, fields=..."
+    )
 
 
 def check_page(filter: Any, sort: Any, limit: Any, offset: Any) -> None:
@@ -96,51 +77,11 @@ def check_page(filter: Any, sort: Any, limit: Any, offset: Any) -> None:
 
 
 def check_ids(method: str, ids: Any) -> None:
-    """Warn if the ids of `get_many` or `delete_many` are a mapping, as a filter is."""
+    """Reject a mapping, which a filter is, as the ids of `get_many` or `delete_many`."""
     if isinstance(ids, Mapping) and not isinstance(ids, PymongoRemedies):  # a collection
         by_filter = "delete_where" if method == "delete_many" else "find"
-        _warn(
-            f"{method} takes ids, not a filter, and uses the keys of a mapping as the ids. Use "
-            f"{by_filter}(filter) for a filter, or {method}(list(mapping)) for ids"
-        )
-
-
-def check_index_fields(fields: Any) -> None:
-    """Warn if the fields of `create_index` have a wildcard, or values that would be ignored."""
-    for field in fields if isinstance(fields, (list, tuple, Mapping)) else [fields]:
-        path = field[0] if isinstance(field, (list, tuple)) and field else field
-        if isinstance(path, str) and path.endswith("$**"):
-            _warn(
-                f"create_index has no wildcards, and takes {path!r:.80} as the path of one field. "
-                "Create an index for each field that queries use"
-            )
-    if isinstance(fields, Mapping) and any(kind != 1 for kind in fields.values()):
-        _warn(
-            "create_index ignores the values of a mapping, and indexes its keys in ascending "
-            "order. Pass a list, such as ['state', '-priority'] or [('priority', -1)]"
-        )
-
-
-def check_update(update: Any) -> None:
-    """Warn if an update without operators has a dotted name."""
-    if (type(update) is dict and "$set" in update) or not isinstance(update, Mapping):
-        return
-    names = [name for name in update if isinstance(name, str)]
-    dotted = next((name for name in names if "." in name), None)
-    if dotted is not None and not any(name.startswith("$") for name in names):
-        _warn(
-            f"an update without operators stores {dotted!r:.80} as a top-level field, which no "
-            f"query can find. Use {{'$set': {{{dotted!r:.80}: ...}}}} to set a nested field"
-        )
-
-
-def check_added(fields: Any) -> None:
-    """Warn if a document for `add` has an `_id`."""
-    if isinstance(fields, Mapping) and "_id" in fields:
-        _warn(
-            "add and add_many generate the id, and store '_id' as an ordinary field. Use "
-            "insert(id, fields) or insert_many to choose the id"
-        )
+        remedy = f"Use {by_filter}(filter) for a filter, or {method}(list(mapping)) for its keys"
+        reject(SchemaError(f"{method} requires an iterable of ids, got a mapping", remedy=remedy))
 
 
 def check_same_id(id: Any, own: str | None) -> None:

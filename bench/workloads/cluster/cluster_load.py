@@ -107,7 +107,7 @@ def claim(jobs: Any, name: str, concurrency: int, seconds: float) -> list[str]:
     def loop(_: int) -> list[str]:
         mine = []
         while not mine or time.monotonic() < end:
-            if (job := jobs.find_one_and_update(WAITING, change, ORDER)) is None:
+            if (job := jobs.find_one_and_update(WAITING, change, sort=ORDER)) is None:
                 break
             mine.append(job.id)
         return mine

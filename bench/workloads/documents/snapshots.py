@@ -65,7 +65,9 @@ def reads(users: velocity.Collection, numbers: list[int]) -> dict[str, Run]:
         "`get`": for_each(users.get, [document_id(number) for number in numbers]),
         "`scan`": lambda: deque(users.scan(), 0),
         "Indexed `find` of 1": for_each(users.find, points),
-        "Indexed `find` of 20": for_each(lambda each: users.find(each, "email", 20), ranges),
+        "Indexed `find` of 20": for_each(
+            lambda each: users.find(each, sort="email", limit=20), ranges
+        ),
     }
 
 

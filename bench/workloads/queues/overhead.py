@@ -28,7 +28,7 @@ def plain_jobs(jobs: velocity.Collection) -> int:
         now = time.time_ns()
         jobs.insert(hex(now), {**fields, "due": now, "sequence": now})
         held = {"$set": {"state": "held", "due": time.time_ns()}, "$inc": {"attempts": 1}}
-        job = jobs.find_one_and_update(READY, held, ORDER)
+        job = jobs.find_one_and_update(READY, held, sort=ORDER)
         finished += job["body"] == BODY and jobs.delete(job.id)
     return finished
 

@@ -68,7 +68,7 @@ def in_queue(wanted, count):
 def test_queue_query_uses_index(long, names, location, memory):
     sizes = (2**63 - 1, memory, 2**63 - 1, 127, 127, 127)
     where = candidates(COLONY, TYPE, tuple(names), location, *sizes)
-    plan = long._data.processes.explain(where, QUEUE_ORDER, 1)
+    plan = long._data.processes.explain(where, sort=QUEUE_ORDER, limit=1)
     assert (plan["plan"], plan["index"], plan["order"]) == ("index", ["queue"], "index"), plan
     assert plan["keys_examined"] <= KINDS and plan["documents_examined"] <= KINDS, plan
 
@@ -81,7 +81,7 @@ def test_list_queries_use_indexes(long, by, index):
     where = state_filter(
         WAITING, COLONY, **{"executor_type": "", "label": "", "initiator": "", **by}
     )
-    plan = long._data.processes.explain(where, FIRST, 10)
+    plan = long._data.processes.explain(where, sort=FIRST, limit=10)
     assert (plan["plan"], plan["index"], plan["order"]) == ("index", [index], "index"), plan
     assert plan["documents_examined"] <= 11, plan
 

@@ -286,7 +286,7 @@ def test_candidate_queries_use_queue_index(filled):
         for location in ("", "HOME"):
             for sizes in ((RESOURCE_MAX,) * 3 + (COUNT_MAX,) * 3, (4000, 2**40, 2**40, 1, 2, 3)):
                 where = candidates("c", "t1", names, location, *sizes)
-                plan = filled._data.processes.explain(where, QUEUE_ORDER, 1)
+                plan = filled._data.processes.explain(where, sort=QUEUE_ORDER, limit=1)
                 assert (plan["plan"], plan["index"], plan["order"]) == (
                     "index",
                     ["queue"],
@@ -307,7 +307,7 @@ def test_candidate_queries_use_queue_index(filled):
 @pytest.mark.parametrize("state", FINDERS)
 def test_state_queries_use_listing_indexes(filled, state, by, index):
     where = state_filter(state, "c", **{"executor_type": "", "label": "", "initiator": "", **by})
-    plan = filled._data.processes.explain(where, order_of(state), 10)
+    plan = filled._data.processes.explain(where, sort=order_of(state), limit=10)
     assert plan["plan"] == "index" and plan["documents_examined"] <= 11, plan
     if state == WAITING:  # some other states are empty, so any index may be chosen
         assert (plan["index"], plan["order"], plan["covered"]) == ([index], "index", True)
@@ -337,7 +337,7 @@ def test_other_queries_use_indexes(filled):
         ({"processgraphid": "g30"}, None, "graph"),
         ({**MAY_WAIT_FOR_A_TIME, "waitdeadline": {"$lt": now()}}, None, "waitdeadline"),
     ):
-        plan = processes.explain(where, sort)
+        plan = processes.explain(where, sort=sort)
         assert plan["plan"] in ("index", "intersection") and index in plan["index"], (where, plan)
         assert plan["documents_examined"] <= 320
 

@@ -180,7 +180,7 @@ class QueryRecorder:
 
     def find_one(self, filter, sort):
         self.queries.append((filter, sort, 1))
-        return self.collection.find_one(filter, sort)
+        return self.collection.find_one(filter, sort=sort)
 
 
 def test_timeout_check_reads_only_overdue_processes(adapter, scaled):

@@ -132,7 +132,9 @@ def test_finders_and_counts(adapter, state, monkeypatch):
 def test_graph_listing_uses_index(adapter):
     for n in range(300):
         graph(adapter, state=n % 2)
-    plan = adapter._data.processgraphs.explain({"state": 0, "colonyname": "c"}, NEWEST_FIRST, 5)
+    plan = adapter._data.processgraphs.explain(
+        {"state": 0, "colonyname": "c"}, sort=NEWEST_FIRST, limit=5
+    )
     assert (plan["index"], plan["order"], plan["documents_examined"]) == (["listing"], "index", 5)
 
 

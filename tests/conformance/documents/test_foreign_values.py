@@ -88,7 +88,7 @@ def test_filters_accept_numpy_scalars(numbers, indexed):
 @pytest.mark.needs("atomic", "queries_in_transactions")
 def test_numeric_arguments_accept_numpy_scalars(db, numbers):
     two = numpy.int64(2)
-    found = numbers.find({}, "n", limit=two, offset=two)
+    found = numbers.find({}, sort="n", limit=two, offset=two)
     assert [each["n"] for each in found] == [2, 3]
     assert len(list(numbers.scan(limit=two))) == 2
     assert len(numbers.aggregate([{"$skip": two}, {"$limit": two}])) == 2

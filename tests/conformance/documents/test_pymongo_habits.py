@@ -1,4 +1,4 @@
-"""A call with PyMongo's usual arguments works, raises, or warns before it has any effect."""
+"""A call with PyMongo's usual arguments works, or raises before it has any effect."""
 
 import warnings
 from contextlib import nullcontext
@@ -43,6 +43,7 @@ class Habit(NamedTuple):
     kwargs: dict[str, Any]
     warning: str | None = None
     works: bool = False
+    remedy: str | None = None
 
 
 def warns(warning, method, *args, **kwargs):
@@ -51,6 +52,10 @@ def warns(warning, method, *args, **kwargs):
 
 def raises(method, *args, **kwargs):
     return Habit(method, args, kwargs)
+
+
+def advises(remedy, method, *args, **kwargs):
+    return Habit(method, args, kwargs, remedy=remedy)
 
 
 def works(method, *args, **kwargs):
@@ -66,22 +71,21 @@ PROJECTED = {
 }
 HABITS = [
     # A mapping where ids or paths are expected
-    warns("delete_where", "delete_many", SEVEN),
-    warns("delete_where", "delete_many", {}),
-    warns("delete_where", "delete_many", {"_id": {"$in": ["a"]}}, timeout=60),
-    warns("delete_where", "delete_many", ids=SEVEN),
-    warns(r"find\(filter", "get_many", SEVEN),
-    warns("ascending", "create_index", {"n": -1}),
-    warns("ascending", "create_index", {"n": "text"}),
-    warns("wildcard", "create_index", "$**"),
-    warns("wildcard", "create_index", [("user.$**", 1)]),
+    advises("delete_where", "delete_many", SEVEN),
+    advises("delete_where", "delete_many", {}),
+    advises("delete_where", "delete_many", {"_id": {"$in": ["a"]}}, timeout=60),
+    advises("delete_where", "delete_many", ids=SEVEN),
+    advises(r"find\(filter", "get_many", SEVEN),
+    advises("1 or -1", "create_index", {"n": "text"}),
+    advises("wildcard", "create_index", "$**"),
+    advises("wildcard", "create_index", [("user.$**", 1)]),
     raises("delete_many", filter=SEVEN),
     works("delete_many", {"nobody": 1}.keys()),
     works("get_many", ("a", "b")),
     works("create_index", {"n": 1}),
     # A projection in the position of the sort
     *(
-        warns("fields=", method, *args, projection)
+        advises("fields=", method, *args, projection)
         for method, args in PROJECTED.items()
         for projection in ({"n": 1}, {"n": 0}, {"n": True, "_id": False}, ["n"], ("user", "n"))
     ),
@@ -94,13 +98,13 @@ HABITS = [
         for options in ({}, {"timeout": 60, "fields": ["n"]})
     ),
     *(
-        works(method, *args, sort)
+        advises("sort=", method, *args, sort)
         for method, args in PROJECTED.items()
         for sort in ("n", ["user", "-n"], DESCENDING, {"n": -1})
     ),
     # A sort in the position of `upsert`
-    warns("by name", "find_one_and_update", {"user": 9}, INC, None, DESCENDING),
-    warns("by name", "find_one_and_update", {"user": 9}, INC, None, None, True),
+    advises("by name", "find_one_and_update", {"user": 9}, INC, None, DESCENDING),
+    advises("by name", "find_one_and_update", {"user": 9}, INC, None, None, True),
     raises("find_one_and_update", SEVEN, INC, return_document=True),
     raises("find_one_and_delete", SEVEN, None, DESCENDING),
     # Pages
@@ -109,7 +113,7 @@ HABITS = [
         for method in ("find", "cursor")
         for habit in (
             warns("limit=None", method, SEVEN, limit=0),
-            warns("limit=None", method, SEVEN, None, 0, 10),
+            advises("limit=", method, SEVEN, None, 0, 10),
             warns("stable order", method, SEVEN, limit=1, offset=1),
             warns("stable order", method, filter=SEVEN, sort=[], offset=1, timeout=60),
             raises(method, SEVEN, skip=1),
@@ -152,7 +156,7 @@ def calls(owner, way, backend):
 def expectation(habit):
     if habit.warning is not None:
         return pytest.raises(UsageWarning, match=habit.warning)
-    return nullcontext() if habit.works else pytest.raises(REJECTED)
+    return nullcontext() if habit.works else pytest.raises(REJECTED, match=habit.remedy)
 
 
 def contents(documents):
@@ -241,31 +245,20 @@ def test_a_query_object_warns_about_its_offset(db, scratch):
 
     async def main():
         async with scratch.open_async() as db:
+            await db.create_collection("logins", if_not_exists=True)
             with pytest.raises(UsageWarning, match="stable order"):
                 await db.query(query)
 
     run_async(main())
 
 
-def test_a_call_that_warns_has_its_released_result(db):
+def test_the_direction_of_an_index_applies(db):
     logins = db["logins"]
-    with pytest.warns(UsageWarning) as caught:
-        assert [each.id for each in logins.find({}, ["n"])] == ["b", "a", "user"]
-        assert logins.find(SEVEN, limit=0).total == 2
-        assert logins.create_index({"n": -1}) == "n_1"
-        assert logins.get_many({"a": None}) == [DOCUMENTS["a"]]
-        assert logins.delete_many({"a": DOCUMENTS["a"]}) == 1
-    assert [each.filename for each in caught] == [__file__] * 5
-    assert logins.delete_many(logins) == 2  # a collection is a mapping, but no filter
+    assert logins.create_index({"user": 1, "n": -1}) == "user_1_n_-1"
+    assert logins.indexes[0].fields == ("user", "-n")
 
 
-@pytest.mark.needs("atomic")
-@pytest.mark.parametrize("model", MODELS)
-def test_a_typed_handle_warns_once(db, model):
-    logins = db.collection("logins", **MODELS[model])
-    with pytest.warns(UsageWarning) as caught:
-        assert logins.get_many({"a": None})[0].n == 2
-        assert logins.find_one_and_update(SEVEN, INC, ["n"], None).n == 2
-        assert logins.delete_many({"a": None}) == 1
-    assert [each.filename for each in caught] == [__file__] * 4
-    assert logins.delete_many(logins) == 2
+@pytest.mark.parametrize("options", [{}, *MODELS.values()], ids=["plain", *MODELS])
+def test_a_collection_is_a_mapping_but_no_filter(db, options):
+    logins = db.collection("logins", **options)
+    assert logins.delete_many(logins) == 3

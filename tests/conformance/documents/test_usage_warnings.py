@@ -13,34 +13,6 @@ from support.waiting import run_async
 from velocity import UsageWarning
 
 ADA = {"name": "Ada", "address": {"city": "London"}}
-DOTTED = {"address.city": "Paris"}
-# The method, its arguments, and a part of the warning.
-HABITS = [
-    ("find", ({}, {"name": 1}), {}, "fields="),
-    ("find", ({}, {"name": 1}), {"timeout": 60}, "fields="),
-    ("find_one", ({}, {"name": 1}), {}, "fields="),
-    ("update", ("ada", DOTTED), {}, r"\$set"),
-    ("update", ("ada",), {"fields": {"é.é": 1}}, r"\$set"),
-    ("update", ("ada", DOTTED), {"upsert": True}, r"\$set"),
-    ("add", ({"_id": "ann"},), {}, r"insert\(id"),
-]
-COLLECTION_HABITS = [
-    ("add_many", ([{}, {"_id": "ann"}],), {}, "insert_many"),
-    ("update_where", ({},), {"fields": DOTTED}, r"\$set"),
-    ("find_one_and_update", ({}, DOTTED), {}, r"\$set"),
-]
-CORRECT = [
-    ("find", ({},), {"sort": {"name": 1}}),
-    ("find", ({},), {"sort": {"name": 1}, "timeout": 60}),
-    ("find", ({}, {"name": -1}), {}),
-    ("find", ({}, ["-name"]), {}),
-    ("find_one", ({},), {"sort": {"name": 1}, "fields": {"name": 1}}),
-    ("update", ("ada", {"$set": DOTTED}), {}),
-    ("update", ("ada", {"hosts": {"a.example": 1}}), {}),
-    ("update", ("new", {"$set": DOTTED}), {"upsert": True}),
-    ("put", ("other", {"_id": "x", **DOTTED}), {}),
-    ("add", ({"id": 1},), {}),
-]
 WRITES = [
     ("put", ("a", {})),
     ("insert", ("b", {})),
@@ -82,80 +54,6 @@ def silent():
     with warnings.catch_warnings():
         warnings.simplefilter("error")
         yield
-
-
-@pytest.mark.needs("synchronous_api")
-def test_habits_warn_on_a_collection_and_on_the_database(db):
-    for name, args, kwargs, pattern in HABITS + COLLECTION_HABITS:
-        with warns(pattern):
-            getattr(db["users"], name)(*args, **kwargs)
-        with warns(pattern):
-            getattr(db, name)("users", *args, **kwargs)
-    with silent():
-        for name, args, kwargs in CORRECT:
-            getattr(db["users"], name)(*args, **kwargs)
-            getattr(db, name)("users", *args, **kwargs)
-
-
-@pytest.mark.needs("synchronous_api", "queries_in_transactions")
-def test_habits_warn_in_a_transaction(db):
-    with db.transaction() as tx:
-        for name, args, kwargs, pattern in HABITS:
-            with warns(pattern):
-                getattr(tx, name)("users", *args, **kwargs)
-        with silent():
-            for name, args, kwargs in CORRECT:
-                getattr(tx, name)("users", *args, **kwargs)
-
-
-def test_habits_warn_with_asyncio(scratch):
-    async def main():
-        async with scratch.open_async() as db:
-            users = await db.create_collection("users")
-            await users.put("ada", ADA)
-            for name, args, kwargs, pattern in HABITS + COLLECTION_HABITS:
-                with warns(pattern):
-                    await getattr(users, name)(*args, **kwargs)
-                with warns(pattern):
-                    await getattr(db, name)("users", *args, **kwargs)
-            with warns("insert_many"):
-                await users.add_many([{"_id": "ann"}] * 200)
-            with silent():
-                for name, args, kwargs in CORRECT:
-                    await getattr(users, name)(*args, **kwargs)
-                    await getattr(db, name)("users", *args, **kwargs)
-            async with db.transaction() as tx:
-                with warns(r"\$set"):
-                    await tx.update("users", "ada", DOTTED)
-
-    run_async(main())
-
-
-@pytest.mark.needs("synchronous_api")
-def test_the_results_are_those_of_earlier_releases(db):
-    """A server or a node that made the same call here would raise the warning as an error."""
-    users = db["users"]
-    with warnings.catch_warnings():
-        warnings.simplefilter("error")
-        warnings.filterwarnings("ignore", category=UsageWarning, module=__name__)
-        assert users.find_one({}, {"name": 1}) == ADA
-        users.update("ada", DOTTED, consistency=users.consistency)
-        id = users.add({"_id": "ann"})
-    assert users["ada"] == {**ADA, **DOTTED}
-    assert id != "ann" and users[id] == {"_id": "ann"}
-
-
-def test_a_warning_that_is_raised_prevents_the_write(db):
-    users = db["users"]
-    for call in (lambda: users.update("ada", DOTTED), lambda: users.add({"_id": "ann"})):
-        with silent(), pytest.raises(UsageWarning):
-            call()
-    assert [(each.version, each) for each in users.values()] == [(1, ADA)]
-
-
-def test_sort_cannot_be_passed_twice(db):
-    with pytest.raises(TypeError, match="multiple values for argument 'sort'"):
-        db["users"].find({}, "a", sort="b")
 
 
 @pytest.mark.needs("synchronous_api")

@@ -86,7 +86,11 @@ def test_typed_collection_accepts_the_untyped_options(db):
     users.update("bo", [{"$set": {"age": {"$add": ["$age", 1]}, "level": Level.HIGH}}])
     assert users["bo"] == User("Bo", 2, Level.HIGH)
     moved = users.find_one_and_update(
-        {}, {"$set": {"homes.$[home].city": "Moss"}}, [("age", -1)], ttl=600, array_filters=oslo
+        {},
+        {"$set": {"homes.$[home].city": "Moss"}},
+        sort=[("age", -1)],
+        ttl=600,
+        array_filters=oslo,
     )
     assert moved.homes == [Address("Moss", ["b"])] and plain["anna"].expires > plain["bo"].expires
 

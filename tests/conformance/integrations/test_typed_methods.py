@@ -92,8 +92,8 @@ def test_each_document_goes_to_one_thread(jobs, how):
             return None
 
     take = {
-        "claim": lambda _: jobs.find_one_and_update({"state": "open"}, {"state": "x"}, "n"),
-        "take": lambda _: jobs.find_one_and_delete({}, "n"),
+        "claim": lambda _: jobs.find_one_and_update({"state": "open"}, {"state": "x"}, sort="n"),
+        "take": lambda _: jobs.find_one_and_delete({}, sort="n"),
         "pop": lambda id: jobs.pop(id, None),
         "popitem": popitem,
     }[how]
@@ -145,7 +145,7 @@ def test_methods(jobs):
     assert jobs.aggregate([{"$sort": {"id": -1}}, {"$limit": 1}, {"$project": {"n": 1}}]) == [
         {"_id": "d", "n": 4}
     ]
-    found = jobs.find({}, "n", 2)
+    found = jobs.find({}, sort="n", limit=2)
     assert (found[-1].n, len(found[:1]), found.total) == (2, 1, 4)
     assert pickle.loads(pickle.dumps(found)).total == 4
     assert jobs.delete_where({"state": "done"}) == 2 and jobs.distinct("n") == [3, 4]
@@ -202,7 +202,7 @@ def test_asyncio(scratch):
                 assert await jobs.in_transaction(tx).find_one({"n": 3}) == Job(3, id="a")
             assert (await jobs.compare_and_swap("a", {"n": 3}, {"n": 4})).current_value.n == 4
             assert await jobs.update("b", {"n": 5}, upsert=True) == 1
-            assert (await jobs.find_one_and_update({}, {"state": "x"}, "-n")).id == "b"
+            assert (await jobs.find_one_and_update({}, {"state": "x"}, sort="-n")).id == "b"
             assert await jobs.pop("a") == Job(4, id="a") and await jobs.pop("a", None) is None
             assert await jobs.distinct("n") == [1, 2, 5] and await jobs.get("a", 0) == 0
             with pytest.warns(UsageWarning, match="top-level field"):
@@ -223,7 +223,7 @@ def test_usage_warnings_point_to_the_caller(db, jobs):
             write()
 
     for call in (
-        lambda: jobs.find({}, {"n": 1}),
+        lambda: jobs.find({}, sort={"n": 1}),
         lambda: jobs.update("a", {"a.b": 1}),
         lambda: jobs.find_one_and_update({}, {"a.b": 1}),
         lambda: outside(lambda: jobs.put("b", Job(1))),
@@ -267,7 +267,9 @@ UPSERTS = {
     "a": lambda of, update: of.update("a", update, upsert=True),
     "b": lambda of, update: of.update_where({"id": "b"}, update, upsert=True),
     "c": lambda of, update: of.update_where({"n": 7}, update, upsert=True),
-    "d": lambda of, update: of.find_one_and_update({"id": "d"}, update, None, True, False),
+    "d": lambda of, update: of.find_one_and_update(
+        {"id": "d"}, update, sort=None, upsert=True, return_new=False
+    ),
 }
 VALID, INVALID = {"$set": {"n": 1, "limits.low": 2}}, {"n": "one"}
 COMPLETE = {"state": "new", "limits.high": 9, "limits.low": 2, "token": {"$exists": True}}

@@ -37,9 +37,12 @@ def test_results_equal_those_of_find(jobs):
         ({"n": -1}, None, None, 0, None),
     ]:
         expected = [
-            (d.id, d.version, d.fields) for d in jobs.find(filter, sort, limit, offset, fields)
+            (d.id, d.version, d.fields)
+            for d in jobs.find(filter, sort=sort, limit=limit, offset=offset, fields=fields)
         ]
-        cursor = jobs.cursor(filter, sort, limit, offset, fields, batch_size=50)
+        cursor = jobs.cursor(
+            filter, sort=sort, limit=limit, offset=offset, fields=fields, batch_size=50
+        )
         found = [(d.id, d.version, d.fields) for d in cursor]
         assert (found if sort else sorted(found)) == (expected if sort else sorted(expected))
         assert cursor.closed and list(cursor) == []
@@ -99,7 +102,7 @@ def test_an_error_is_not_followed_by_a_silent_end(jobs):
 @pytest.mark.parametrize("sort", [None, "n", "rank"])
 def test_documents_that_move_ahead_are_not_returned_again(jobs, sort):
     seen = []
-    with jobs.cursor({"n": {"$gte": 0}}, sort, batch_size=100) as cursor:
+    with jobs.cursor({"n": {"$gte": 0}}, sort=sort, batch_size=100) as cursor:
         while len(seen) <= COUNT and (batch := cursor.fetchmany(100)):
             seen += [each.id for each in batch]
             jobs.delete_many([each.id for each in batch[::2]])
@@ -109,7 +112,7 @@ def test_documents_that_move_ahead_are_not_returned_again(jobs, sort):
 
 @pytest.mark.parametrize("sort", [None, "n", "rank"])
 def test_every_document_matches_the_filter(jobs, sort):
-    with jobs.cursor({"n": {"$gte": 0}, "odd": 1}, sort, batch_size=10) as cursor:
+    with jobs.cursor({"n": {"$gte": 0}, "odd": 1}, sort=sort, batch_size=10) as cursor:
         jobs.update_where({"rank": {"$gte": 300}}, {"odd": 2})
         found = list(cursor)
     assert {each["odd"] for each in found} == {1}
@@ -136,5 +139,7 @@ class Job:
 
 
 def test_typed(db, jobs):
-    with db.collection("jobs", Job).cursor({"odd": 1}, "-n", fields=["n"], batch_size=1) as cursor:
+    with db.collection("jobs", Job).cursor(
+        {"odd": 1}, sort="-n", fields=["n"], batch_size=1
+    ) as cursor:
         assert list(islice(cursor, 2)) == [Job(699), Job(697)]

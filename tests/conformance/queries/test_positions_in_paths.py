@@ -121,8 +121,8 @@ def test_results_are_the_same_with_and_without_an_index(db, path):
     ):
         for sort in ([path, "_id"], ["-" + path, "_id"]):
             for _ in range(2):
-                found = [each.id for each in indexed.find({path: wanted}, sort)]
-                assert found == [each.id for each in plain.find({path: wanted}, sort)], (
+                found = [each.id for each in indexed.find({path: wanted}, sort=sort)]
+                assert found == [each.id for each in plain.find({path: wanted}, sort=sort)], (
                     wanted,
                     sort,
                 )

@@ -107,8 +107,12 @@ def test_operators_and_sort_are_part_of_the_query_shape(jobs):
     for _ in range(2):
         for filter, last in zip(filters, (7, 7, 8, 399)):
             for sort in ("n", ["n"], ("n", "state"), ["n", "state"]):
-                assert jobs.find_one(filter, sort)["n"] == jobs.find(filter, sort)[0]["n"] == 7
-            assert jobs.find_one(filter, "-n")["n"] == last
+                assert (
+                    jobs.find_one(filter, sort=sort)["n"]
+                    == jobs.find(filter, sort=sort)[0]["n"]
+                    == 7
+                )
+            assert jobs.find_one(filter, sort="-n")["n"] == last
 
 
 def test_unstorable_filter_value_is_rejected(jobs):
@@ -156,7 +160,11 @@ def test_projection_of_nested_objects_and_arrays(db):
 @pytest.mark.needs("atomic")
 def test_database_has_the_query_methods(db, jobs):
     query = Query("jobs", {"state": "waiting"}, sort="-n", limit=2, fields=["n"])
-    assert ns(db.query(query)) == ns(db.find("jobs", {"state": "waiting"}, "-n", 2)) == [398, 396]
+    assert (
+        ns(db.query(query))
+        == ns(db.find("jobs", {"state": "waiting"}, sort="-n", limit=2))
+        == [398, 396]
+    )
     assert db.find_one("jobs", {"n": 3}).id == "j003"
     assert db.find_one_and_update("jobs", {"n": 3}, {"$inc": {"n": 1000}})["n"] == 1003
     assert db.update_where("jobs", {"n": 1003}, {"n": 3}) == 1

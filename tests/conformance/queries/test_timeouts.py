@@ -49,7 +49,7 @@ def test_queries_are_interrupted(db):
     calls = [(call, ENDLESS_FILTER) for call in (items.find, items.find_one, items.count)]
     calls += [(items.find, by_id), (items.distinct, "n", ENDLESS_FILTER)]
     calls += [(db.find, "items", ENDLESS_FILTER), (db.query, Query("items", ENDLESS_FILTER))]
-    calls += [(items.find, None, None, None, 0, {"total": ENDLESS})]
+    calls += [(partial(items.find, fields={"total": ENDLESS}),)]
     assert_time_out(db, calls)
 
 
@@ -136,8 +136,10 @@ WRITES = {
     "update_where": lambda db: partial(db["items"].update_where, {}, {"$inc": {"n": 1}}),
     "delete_where": lambda db: partial(db["items"].delete_where, {"n": {"$gt": 0}}),
     "upsert": lambda db: partial(db["items"].find_one_and_update, {"n": 9}, {"m": 1}, upsert=True),
-    "claim": lambda db: partial(db["items"].find_one_and_update, {}, {"m": 1}, "n", fields=["m"]),
-    "take": lambda db: partial(db["items"].find_one_and_delete, {}, "n"),
+    "claim": lambda db: partial(
+        db["items"].find_one_and_update, {}, {"m": 1}, sort="n", fields=["m"]
+    ),
+    "take": lambda db: partial(db["items"].find_one_and_delete, {}, sort="n"),
     "batch": lambda db: partial(db.batch, [BatchOperation("update", "items", "d0", LATE)]),
 }
 
@@ -172,7 +174,7 @@ def test_a_call_within_its_timeout_succeeds(db, timeout):
     items = db["items"]
     assert items.put_many(iter([("new", {"n": 3})]), timeout=timeout) == 1
     assert items.update_where({"n": 3}, {"$inc": {"n": 1}}, timeout=timeout) == 1
-    found = items.find({"n": {"$gt": 0}}, "-n", 2, timeout=timeout)
+    found = items.find({"n": {"$gt": 0}}, sort="-n", limit=2, timeout=timeout)
     assert ([each["n"] for each in found], found.total) == ([4, 2], 3)
     assert items.aggregate([{"$count": "n"}], timeout=timeout) == [{"n": 4}]
     assert items.delete_many({"new"}, timeout=timeout) == 1

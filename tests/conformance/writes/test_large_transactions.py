@@ -83,7 +83,7 @@ class Model:
         documents = (fields | {"_id": id} for id, fields in self.state.items())
         keys = {each["token"]: sort_key(each, sort) for each in documents if compiled.matches(each)}
         limit, offset = rng.choice([None, 0, 1, 3]), rng.choice([0, 0, 2])
-        page = tx.find("c", filter, sort or None, limit, offset)
+        page = tx.find("c", filter, sort=sort or None, limit=limit, offset=offset)
         tokens, rest = [each["token"] for each in page], sorted(keys.values())[offset:]
         assert list(map(keys.get, tokens)) == rest[:limit], (filter, sort)
         assert len(set(tokens)) == len(tokens) and page.has_more == (len(tokens) < len(rest))
@@ -162,7 +162,7 @@ def test_changing_a_result_or_a_filter_affects_nothing(db):
 
 
 def claim(tx, _=None):
-    found = tx.find_one("c", {"state": "old"}, "n")
+    found = tx.find_one("c", {"state": "old"}, sort="n")
     tx.update("c", found.id, {"state": "claimed"})
     return found["n"]
 
@@ -187,8 +187,8 @@ QUERIES = {
     "$in": lambda tx, n: tx.find("c", {"n": {"$in": [n - 1, n]}}),
     "$or": lambda tx, n: tx.find("c", {"state": "new", "$or": [{"n": n}, {"a.tags": n}]}),
     "range": lambda tx, n: tx.find_one("c", {"n": {"$gt": n // 2}}),
-    "sorted range": lambda tx, n: tx.find_one("c", {"n": {"$gte": 0, "$lt": n // 2}}, "-n"),
-    "page": lambda tx, n: tx.find("c", {"state": "new", "n": {"$ne": 1}}, "-n", 2),
+    "sorted range": lambda tx, n: tx.find_one("c", {"n": {"$gte": 0, "$lt": n // 2}}, sort="-n"),
+    "page": lambda tx, n: tx.find("c", {"state": "new", "n": {"$ne": 1}}, sort="-n", limit=2),
     "count": lambda tx, n: tx.count("c", {"state": "new", "n": {"$lt": n}}),
     "scan": lambda tx, n: next(tx.scan("c", prefix="new", reverse=True), None),
     "claim": claim,

@@ -104,10 +104,10 @@ def test_the_model_notices_if_validation_is_off(db, search, monkeypatch):
 
 OPEN = {"open": True}
 READS = {
-    "page": lambda tx: tx.find("jobs", OPEN, "n", 2, 2),
-    "total": lambda tx: tx.find("jobs", OPEN, "n", 2).total,
-    "last page": lambda tx: tx.find("jobs", OPEN, "n", 2, 6),
-    "first": lambda tx: tx.find_one("jobs", OPEN, "n"),
+    "page": lambda tx: tx.find("jobs", OPEN, sort="n", limit=2, offset=2),
+    "total": lambda tx: tx.find("jobs", OPEN, sort="n", limit=2).total,
+    "last page": lambda tx: tx.find("jobs", OPEN, sort="n", limit=2, offset=6),
+    "first": lambda tx: tx.find_one("jobs", OPEN, sort="n"),
     "count": lambda tx: tx.count("jobs", OPEN),
     "scan": lambda tx: list(itertools.islice(tx.scan("jobs"), 3)),
 }
@@ -167,7 +167,10 @@ def test_a_typed_query_ignores_writes_beyond_its_page(db, jobs):
         open: bool
 
     def read(tx):
-        assert len(db.collection("jobs", type=Job).in_transaction(tx).find(OPEN, "n", 2)) == 2
+        assert (
+            len(db.collection("jobs", type=Job).in_transaction(tx).find(OPEN, sort="n", limit=2))
+            == 2
+        )
 
     assert commits(db, read, lambda: jobs.delete("j7"))
     assert not commits(db, read, lambda: jobs.delete("j1"))
@@ -252,7 +255,7 @@ def test_threads_never_exceed_a_limit_that_they_count(db, jobs):
 
     def work(worker):
         def take(tx):
-            count = tx.count("jobs", OPEN) if worker % 2 else len(tx.find("jobs", OPEN, "n"))
+            count = tx.count("jobs", OPEN) if worker % 2 else len(tx.find("jobs", OPEN, sort="n"))
             assert count <= 10
             return count < 10 and tx.put("jobs", f"w{worker}", {"n": worker, **OPEN})
 

@@ -22,8 +22,8 @@ def test_a_page_is_a_slice_of_the_complete_result(db, users):
                 tx.put("users", id, {"n": rng.randrange(12), "odd": rng.random() < 0.7})
             sort = rng.choice([["n", "_id"], ["-n", "-_id"]])
             limit, offset = rng.choice([0, 1, 2, 5, 2**70]), rng.choice([0, 0, 3, 30])
-            everything = tx.find("users", odd, sort).documents
-            page = tx.find("users", odd, sort, limit, offset)
+            everything = tx.find("users", odd, sort=sort).documents
+            page = tx.find("users", odd, sort=sort, limit=limit, offset=offset)
             assert page.documents == everything[offset : offset + limit]
             assert page.total == len(everything)
             assert page.has_more == (offset + limit < len(everything))
@@ -67,8 +67,8 @@ def test_a_claim_takes_about_the_memory_of_a_query_outside_a_transaction(db, use
     users.create_index(["state", "n"])
     users.put_many((f"u{n}", {"state": 0, "n": n, "text": "x" * size}) for n in range(count))
     with db.transaction() as tx:
-        tx.update("users", tx.find_one("users", {"state": 0}, "n").id, {"state": 1})
-        outside = peak_of(lambda: users.find_one({"state": 0}, "n"))
-        inside = peak_of(lambda: tx.find_one("users", {"state": 0}, "n"))
-        assert tx.find_one("users", {"state": 0}, "n").id == "u1"
+        tx.update("users", tx.find_one("users", {"state": 0}, sort="n").id, {"state": 1})
+        outside = peak_of(lambda: users.find_one({"state": 0}, sort="n"))
+        inside = peak_of(lambda: tx.find_one("users", {"state": 0}, sort="n"))
+        assert tx.find_one("users", {"state": 0}, sort="n").id == "u1"
     assert inside < outside + count * size / 2

@@ -281,7 +281,11 @@ def test_own_writes_report_their_committed_version(users, db):
 @pytest.mark.needs("queries_in_transactions")
 def test_find_sees_own_writes(db, filled):
     with db.transaction() as tx:
-        assert [doc.id for doc in tx.find("users", {"kind": "odd"}, "-n")] == ["u5", "u3", "u1"]
+        assert [doc.id for doc in tx.find("users", {"kind": "odd"}, sort="-n")] == [
+            "u5",
+            "u3",
+            "u1",
+        ]
         tx.put("users", "u9", {"n": 2.5, "kind": "odd"})
         tx.update("users", "u1", {"kind": "even"})
         tx.delete("users", "u3")

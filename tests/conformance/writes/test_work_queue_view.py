@@ -98,17 +98,17 @@ def test_the_listing_has_the_end_of_a_large_jobs_lease(queue):
 
 def test_queries(queue, model):
     def read(jobs, filter):
-        page = jobs.find(filter, ["-due", "_id"], 2, 1)
+        page = jobs.find(filter, sort=["-due", "_id"], limit=2, offset=1)
         match, by_id = {"$match": filter}, {"$sort": {"_id": 1}}
         return [
             (rows(page), page.has_more, page.total, jobs.count(filter, timeout=DEADLINE)),
-            rows(jobs.find(filter, "_id")),
+            rows(jobs.find(filter, sort="_id")),
             rows(jobs.find(filter=filter, sort="_id", fields=["due"])),
-            rows(jobs.find(filter, "_id", fields={"body": 0, "state": 0})),
-            rows(jobs.find(filter, "_id", fields=["-body", "-token"])),
-            rows([jobs.find_one(filter, "_id"), jobs.find_one(filter, ["due", "_id"])]),
-            rows(jobs.cursor(filter, "_id")),
-            rows(jobs.cursor(filter, ["due", "_id"], fields=["topic"])),
+            rows(jobs.find(filter, sort="_id", fields={"body": 0, "state": 0})),
+            rows(jobs.find(filter, sort="_id", fields=["-body", "-token"])),
+            rows([jobs.find_one(filter, sort="_id"), jobs.find_one(filter, sort=["due", "_id"])]),
+            rows(jobs.cursor(filter, sort="_id")),
+            rows(jobs.cursor(filter, sort=["due", "_id"], fields=["topic"])),
             (jobs.distinct("state", filter), jobs.distinct("due", filter)),
             jobs.aggregate([match, {"$group": {"_id": "$state", "n": {"$min": "$due"}}}, by_id]),
             list(jobs.aggregate_cursor([by_id, match])),

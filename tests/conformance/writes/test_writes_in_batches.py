@@ -42,9 +42,9 @@ def test_each_match_is_updated_once(items, filter):
 def test_delete(db, items):
     assert db.delete_where("items", {"n": {"$mod": [3, 0]}}, batch_size=4) == COUNT // 3
     assert numbers(items) == [n for n in range(COUNT) if n % 3]
-    assert items.delete_where(None, batch_size=None, limit=1) == 1
-    assert items.delete_where(None, batch_size=8, timeout=600) == 19 and len(items) == 0
-    assert items.delete_where(None, batch_size=2**63) == 0
+    assert items.delete_where({}, batch_size=None, limit=1) == 1
+    assert items.delete_where({}, batch_size=8, timeout=600) == 19 and len(items) == 0
+    assert items.delete_where({}, batch_size=2**63) == 0
 
 
 @pytest.mark.parametrize("limit", [0, 3, 11, 100])

@@ -153,6 +153,6 @@ def test_the_slow_query_log_has_the_plan_of_explain(filter, sort, limit, access)
         numbers = db.create_collection("numbers")
         numbers.create_index("n")
         numbers.put_many({str(n): {"n": n, "odd": n % 2} for n in range(1000)})
-        why = numbers.explain(filter, sort, limit)["why"]
-        numbers.find(filter, sort, limit)
+        why = numbers.explain(filter, sort=sort, limit=limit)["why"]
+        numbers.find(filter, sort=sort, limit=limit)
         assert db.slow_queries()[0]["plan"] == f"{access} ({why})"

@@ -30,8 +30,8 @@ def jobs():
     ids=["dropped", "multikey"],
 )
 def test_the_index_changes(jobs, sort, change):
-    assert jobs.explain({"n": {"$gte": 0}}, sort)["plan"] == "index"
-    cursor = jobs.cursor({"n": {"$gte": 0}}, sort, batch_size=10)
+    assert jobs.explain({"n": {"$gte": 0}}, sort=sort)["plan"] == "index"
+    cursor = jobs.cursor({"n": {"$gte": 0}}, sort=sort, batch_size=10)
     change(jobs)
     found = [each["n"] for each in cursor]
     assert (found if sort else sorted(found)) == list(range(COUNT))

@@ -74,7 +74,7 @@ def test_a_frequent_value_is_found_among_the_first_ids(items, sort):
     for page in range(5):  # later pages use the cached plan
         found = items.find({"half": 1}, sort=sort, limit=10, offset=10 * page)
         assert ids(found) == expected[10 * page : 10 * page + 10]
-        assert items.find_one({"half": 1}, sort).id == expected[0]
+        assert items.find_one({"half": 1}, sort=sort).id == expected[0]
 
 
 @pytest.mark.parametrize("read", ["find", "cursor"])

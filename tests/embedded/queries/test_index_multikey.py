@@ -24,14 +24,14 @@ def jobs(db):
 def has_lists(jobs):
     """Return whether the queue index is multikey, in which case it cannot provide the sort."""
     info = jobs.indexes[0]
-    assert (jobs.explain(*QUEUE, limit=1)["order"] == "sort") == info.multikey
+    assert (jobs.explain(QUEUE[0], sort=QUEUE[1], limit=1)["order"] == "sort") == info.multikey
     return info.multikey
 
 
 @pytest.mark.needs("atomic", "unique_indexes")
 def test_rejected_document_does_not_make_the_index_multikey(db, jobs):
     listed = {"state": "new", "priority": [1, 2]}
-    assert jobs.find_one_and_update(QUEUE[0], {"seen": True}, QUEUE[1])["priority"] == 6
+    assert jobs.find_one_and_update(QUEUE[0], {"seen": True}, sort=QUEUE[1])["priority"] == 6
     with pytest.raises(DuplicateKeyError):
         jobs.insert("j000", listed)
     with pytest.raises(UniqueError):
@@ -62,7 +62,7 @@ def test_removing_the_last_list_clears_multikey(how, jobs):
         eventually(lambda: not jobs.indexes[0].multikey)
     else:
         assert has_lists(jobs)
-        assert jobs.find_one(*QUEUE).id == "a"
+        assert jobs.find_one(QUEUE[0], sort=QUEUE[1]).id == "a"
     if how == "delete":
         jobs.delete("a")
     elif how == "scalar":

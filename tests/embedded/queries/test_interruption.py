@@ -21,9 +21,9 @@ SOME = {"m": {"$gte": 1}}
 CALLS = {
     "scan": lambda c: c.find(SOME),
     "count": lambda c: c.count({"inner.m": {"$gte": 1}}),
-    "index": lambda c: c.find({"n": {"$gte": 1}}, "n"),
+    "index": lambda c: c.find({"n": {"$gte": 1}}, sort="n"),
     "index count": lambda c: c.count({"n": {"$lt": 500}, "inner.m": 1}),
-    "sort": lambda c: c.find(SOME, "inner.m", 5),
+    "sort": lambda c: c.find(SOME, sort="inner.m", limit=5),
     "ids": lambda c: c.count({"_id": {"$gte": "1"}, "inner.m": 1}),
     "group": lambda c: c.aggregate([{"$group": {"_id": "$inner.m", "n": {"$sum": 1}}}]),
     "expression": lambda c: c.aggregate(

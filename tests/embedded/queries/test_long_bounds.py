@@ -23,7 +23,7 @@ def test_a_long_bound_finds_the_same_documents_when_cold(persistent, field, reve
     for bound in ("m" * size for size in SIZES):
         for name, matches in OPERATORS.items():
             expected = sorted((each for each in VALUES if matches(each, bound)), reverse=reverse)
-            found = values.find({field: {name: bound}}, "-" * reverse + field, limit=100)
+            found = values.find({field: {name: bound}}, sort="-" * reverse + field, limit=100)
             assert [each.id for each in found] == expected
             engine.evict_all()
         assert len(list(values.scan(end=bound, reverse=reverse))) == 8

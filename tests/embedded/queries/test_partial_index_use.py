@@ -74,14 +74,14 @@ def test_queries_agree_with_a_scan(seeds):
                 for query in queries:
                     check(c, documents, query, sort, (seed, where, query))
                     # Plans anew, so that the next query finds this plan cached.
-                    used += c.explain(query, sort)["plan"] != "scan" and query is not where
+                    used += c.explain(query, sort=sort)["plan"] != "scan" and query is not where
     assert used > 2 * len(seeds)
 
 
 def check(c, documents, query, sort, case):
     matches = Filter(query).matches
     expected = sorted(id for id, fields in documents.items() if matches(fields))
-    found = c.find(query, sort)
+    found = c.find(query, sort=sort)
     assert sorted(each.id for each in found) == expected, case
     assert c.count(query) == len(expected), case
     if sort:
@@ -133,7 +133,7 @@ def jobs():
     ids=str,
 )
 def test_the_index_is_used_if_its_filter_is_implied(jobs, query, sort, index):
-    assert set(jobs.explain(query, sort)["index"]) == ({index} if index else set())
+    assert set(jobs.explain(query, sort=sort)["index"]) == ({index} if index else set())
 
 
 @pytest.mark.parametrize(
@@ -179,7 +179,7 @@ def test_a_plan_for_other_values_does_not_hide_a_partial_index(
 ):
     def check(s):
         before = work_examined()
-        assert c.find_one({"s": condition(s), "t": {"$gte": 0}}, "t")["s"] == s
+        assert c.find_one({"s": condition(s), "t": {"$gte": 0}}, sort="t")["s"] == s
         assert work_examined() - before < 10
 
     work_count_start()
@@ -200,7 +200,7 @@ def test_a_plan_for_other_values_does_not_hide_a_partial_index(
 )
 def test_a_partial_index_per_kind_leaves_other_plans_cached(kinds, sort, planned, monkeypatch):
     def check(n):
-        assert c.find_one({"user": n, "kind": n}, sort)["t"] == n
+        assert c.find_one({"user": n, "kind": n}, sort=sort)["t"] == n
 
     with velocity.open() as db:
         c = db.create_collection("c")

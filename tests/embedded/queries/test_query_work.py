@@ -186,7 +186,10 @@ def test_prepared_statements_return_the_same_results(shop, jobs):
                 assert served.count(filter) == jobs.count(filter), filter
                 for sort in "-_id", ["few", "_id"], ["pair", "-_id"]:
                     for offset in 0, 2:
-                        ours, its = (c.find(filter, sort, 5, offset) for c in (served, jobs))
+                        ours, its = (
+                            c.find(filter, sort=sort, limit=5, offset=offset)
+                            for c in (served, jobs)
+                        )
                         assert [each.id for each in ours] == [each.id for each in its], filter
 
 

@@ -12,9 +12,12 @@ CALLS = {
     "count of a range": (lambda c: c.count({"_id": {"$gte": "job"}}), COUNT),
     "count of a range with a filter": (lambda c: c.count({"_id": {"$gte": "job"}, "odd": 1}), 1500),
     "count with $ne": (lambda c: c.count({"_id": {"$ne": "job1"}, "state": "new"}), COUNT - 1),
-    "range with a sort": (lambda c: c.find({"_id": {"$gte": "job"}}, "-n", 1)[0]["n"], COUNT - 1),
-    "$ne": (lambda c: c.find_one({"state": "new", "_id": {"$ne": "job0"}}, "n")["n"], 1),
-    "sort by id": (lambda c: c.find_one({"odd": {"$gte": 0}}, "-_id").id, "job999"),
+    "range with a sort": (
+        lambda c: c.find({"_id": {"$gte": "job"}}, sort="-n", limit=1)[0]["n"],
+        COUNT - 1,
+    ),
+    "$ne": (lambda c: c.find_one({"state": "new", "_id": {"$ne": "job0"}}, sort="n")["n"], 1),
+    "sort by id": (lambda c: c.find_one({"odd": {"$gte": 0}}, sort="-_id").id, "job999"),
     "$match by index": (
         lambda c: c.aggregate([{"$match": {"n": {"$gte": 0}}}, LAST])[0]["n"],
         SIZE,

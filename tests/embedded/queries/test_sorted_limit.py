@@ -37,18 +37,18 @@ def orders(shop):
     return shop["orders"]
 
 
-def examined(db, call, *args):
+def examined(db, call, *args, **kwargs):
     """How many documents a call reads, and its result."""
     before = db.stats()
-    result = call(*args)
+    result = call(*args, **kwargs)
     after = db.stats()
     return after.cache_hits + after.cache_misses - before.cache_hits - before.cache_misses, result
 
 
 NEWEST = {
-    "find": lambda c, filter: c.find(filter, "-at", 10)[0],
-    "find_one": lambda c, filter: c.find_one(filter, "-at"),
-    "claim": lambda c, filter: c.find_one_and_update(filter, {"seen": True}, "-at"),
+    "find": lambda c, filter: c.find(filter, sort="-at", limit=10)[0],
+    "find_one": lambda c, filter: c.find_one(filter, sort="-at"),
+    "claim": lambda c, filter: c.find_one_and_update(filter, {"seen": True}, sort="-at"),
     "pipeline": lambda c, filter: c.aggregate(
         [{"$match": filter}, {"$sort": {"at": -1}}, {"$limit": 10}]
     )[0],
@@ -68,10 +68,10 @@ def test_alternating_frequent_and_rare_values(shop, orders, call, more):
 
 def test_both_plans_stay_cached(orders, monkeypatch):
     for customer in "big", "c0":
-        orders.find({"customer": customer}, "-at", 10)
+        orders.find({"customer": customer}, sort="-at", limit=10)
     monkeypatch.delattr(Planner, "plan")  # planning would fail
     for customer in "big", "c1", "big", "c2":
-        assert len(orders.find({"customer": customer}, "-at", 10)) == 10
+        assert len(orders.find({"customer": customer}, sort="-at", limit=10)) == 10
 
 
 @pytest.mark.parametrize(
@@ -79,7 +79,7 @@ def test_both_plans_stay_cached(orders, monkeypatch):
     [{"customer": {"$in": ["c1", "c2"]}}, {"$or": [{"customer": "c1"}, {"customer": "c2"}]}],
 )
 def test_several_rare_values(orders, filter):
-    assert orders.explain(filter, "-at", 10)["documents_examined"] == 2 * RARE
+    assert orders.explain(filter, sort="-at", limit=10)["documents_examined"] == 2 * RARE
 
 
 def test_without_a_sort_the_selective_index_is_read(orders):
@@ -87,22 +87,24 @@ def test_without_a_sort_the_selective_index_is_read(orders):
 
 
 def test_a_walk_is_abandoned_when_the_matches_are_at_its_end(shop, orders):
-    explained = orders.explain({"customer": "gone"}, "-at", 10)
+    explained = orders.explain({"customer": "gone"}, sort="-at", limit=10)
     assert explained["index"] == ["customer_1"]
     assert 2000 < explained["documents_examined"] < 3500
     for offset in 0, 10, 990:
-        count, page = examined(shop, orders.find, {"customer": "gone"}, "-at", 10, offset)
+        count, page = examined(
+            shop, orders.find, {"customer": "gone"}, sort="-at", limit=10, offset=offset
+        )
         assert [each["at"] for each in page] == list(range(999 - offset, 989 - offset, -1))
         assert count <= 1000
-    assert examined(shop, orders.find, {"customer": "big"}, "-at", 10)[0] <= 250
+    assert examined(shop, orders.find, {"customer": "big"}, sort="-at", limit=10)[0] <= 250
 
 
 def test_the_walk_is_tried_again_after_it_was_abandoned(shop, orders):
     gone = {"customer": "gone"}
-    orders.find_one(gone, "-at")
+    orders.find_one(gone, sort="-at")
     orders.put("back", {**gone, "at": COUNT})
     try:
-        counts = [examined(shop, orders.find_one, gone, "-at")[0] for _ in range(70)]
+        counts = [examined(shop, orders.find_one, gone, sort="-at")[0] for _ in range(70)]
     finally:
         orders.delete("back")
     assert counts[-1] == 1
@@ -111,7 +113,7 @@ def test_the_walk_is_tried_again_after_it_was_abandoned(shop, orders):
 def test_claims_of_a_long_queue_walk_the_sort_index(shop, orders):
     for _ in range(20):
         count, job = examined(
-            shop, orders.find_one_and_update, {"state": "open"}, {"state": "done"}, "at"
+            shop, orders.find_one_and_update, {"state": "open"}, {"state": "done"}, sort="at"
         )
         assert count <= job["at"] + 5
     assert orders.update_where({"state": "done"}, {"state": "open"}) == 20

@@ -79,8 +79,8 @@ def test_counts_in_the_collection_stay_exact(store):
 
 
 FIRST_LIVE = {
-    "by id": lambda cache: cache.find({}, "_id", 1).documents,
-    "by index": lambda cache: cache.find({}, "n", 1).documents,
+    "by id": lambda cache: cache.find({}, sort="_id", limit=1).documents,
+    "by index": lambda cache: cache.find({}, sort="n", limit=1).documents,
     "scan": lambda cache: list(cache.scan(limit=1)),
 }
 

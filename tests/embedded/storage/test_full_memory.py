@@ -44,7 +44,7 @@ def indexed_users(db):
 
 def assert_can_be_read_and_emptied(users):
     count = len(users)
-    assert users.find_one({"name": user(7)["name"]}, "n").id == "7"
+    assert users.find_one({"name": user(7)["name"]}, sort="n").id == "7"
     assert users.delete("0")
     assert users.delete_many(map(str, range(1, 100))) == 99
     assert users.delete_where({"n": {"$lt": count // 2}}) == count // 2 - 100
@@ -68,7 +68,7 @@ def test_writes_after_a_restart_do_not_take_the_memory_of_indexes(tmp_path, cras
         assert run_in_fork(write_and_crash) == ""
     with velocity.open(tmp_path, max_memory=LIMIT) as db:
         fill(db["other"])
-        assert len(db["users"].find({"name": {"$gt": ""}}, "name")) == len(db["users"])
+        assert len(db["users"].find({"name": {"$gt": ""}}, sort="name")) == len(db["users"])
         assert db.stats().memory_usage < LIMIT * 1.1
         assert_can_be_read_and_emptied(db["users"])
 

@@ -47,7 +47,7 @@ def test_reading_documents_before_writing_them_requires_no_more_memory(exists, s
     users.create_index("n")
     for id in ids if exists else ids[:1]:
         users.insert(id, {"n": 0})
-    assert users.find_one({}, "_id").id == ids[0]  # builds the tree of ids
+    assert users.find_one({}, sort="_id").id == ids[0]  # builds the tree of ids
     with db.transaction() as transaction:
         transaction.get_many("users", ids)
         for id in ids:

@@ -120,15 +120,15 @@ READS = {
     "scan list": Greedy(lambda d: list(d.users.scan())),
     "scan dicts": Greedy(lambda d: [each.to_dict() for each in d.users.scan(reverse=True)]),
     "find everything": Greedy(lambda d: d.users.find({})),
-    "find by index": Greedy(lambda d: d.users.find(EVERY, "n")),
+    "find by index": Greedy(lambda d: d.users.find(EVERY, sort="n")),
     "find by ids": Greedy(lambda d: d.users.find({"_id": {"$gte": "u"}})),
-    "find sorted": Greedy(lambda d: d.users.find({}, "-m")),
+    "find sorted": Greedy(lambda d: d.users.find({}, sort="-m")),
     "find projected": Greedy(lambda d: d.users.find({}, fields=["data", "tags"])),
     "find computed": Greedy(lambda d: d.users.find({}, fields={"data": {"$toUpper": "$data"}})),
-    "find last page": Case(lambda d: d.users.find({}, "m", 3, d.size - 100)),
-    "find fitting": Case(lambda d: len(d.users.find(some(d), "-m")) == fitting(d)),
+    "find last page": Case(lambda d: d.users.find({}, sort="m", limit=3, offset=d.size - 100)),
+    "find fitting": Case(lambda d: len(d.users.find(some(d), sort="-m")) == fitting(d)),
     "find to_pandas": Greedy(lambda d: len(d.users.find(limit=3 * fitting(d)).to_pandas())),
-    "find_one sorted": Case(lambda d: d.users.find_one({}, "data")),
+    "find_one sorted": Case(lambda d: d.users.find_one({}, sort="data")),
     "count by text": Case(lambda d: d.users.count({"data": {"$gt": "8"}})),
     "count by text repeated": Case(
         lambda d: all(d.users.count({"data": {"$gt": c}}) for c in "123")
@@ -158,7 +158,7 @@ READS = {
     "cursor fetchmany": Greedy(lambda d: d.users.cursor(batch_size=d.size).fetchmany(d.size)),
     "cursor unindexed sort": Greedy(lambda d: drain(d.users.cursor(sort="data"))),
     "aggregate_cursor list": Greedy(lambda d: list(d.users.aggregate_cursor([]))),
-    "explain everything": Greedy(lambda d: d.users.explain({}, "m")),
+    "explain everything": Greedy(lambda d: d.users.explain({}, sort="m")),
     "query everything": Greedy(lambda d: d.db.query(Query("users"))),
     "column texts": Greedy(lambda d: len(d.users.column("data"))),
     "column names": Greedy(lambda d: len(d.users.column("name"))),
@@ -185,8 +185,10 @@ WRITES = {
     "put_many fitting": Case(lambda d: d.users.put_many(islice(d.shape.pairs(), fitting(d)))),
     "put_arrow all": GreedyChanging(lambda d: d.users.put_arrow(arrow_stream(d))),
     "delete_many all": GreedyChanging(lambda d: d.users.delete_many(d.all_ids)),
-    "find_one_and_update sorted": Case(lambda d: d.users.find_one_and_update({}, VISIT, "data")),
-    "find_one_and_delete sorted": Case(lambda d: d.users.find_one_and_delete({}, "-m")),
+    "find_one_and_update sorted": Case(
+        lambda d: d.users.find_one_and_update({}, VISIT, sort="data")
+    ),
+    "find_one_and_delete sorted": Case(lambda d: d.users.find_one_and_delete({}, sort="-m")),
     "update_where all": GreedyChanging(lambda d: d.users.update_where({}, VISIT)),
     "update_where computed": GreedyChanging(
         lambda d: d.users.update_where({}, [{"$replaceWith": {"copy": "$$ROOT"}}])

@@ -7,7 +7,7 @@ from support.growth.dataset import id_of
 CONTROLS = {
     "documents in a table": Case(lambda d: d.users.find({"m": d.n})),
     "documents in a count": Case(lambda d: d.users.count({"m": d.n})),
-    "documents in an index": Case(lambda d: d.users.find({"group": d.n % 10, "m": d.n}, "n")),
+    "documents in an index": Case(lambda d: d.users.find({"group": d.n % 10, "m": d.n}, sort="n")),
     "documents in id order": Case(lambda d: drain(d.users.keys())),
     "disk_bytes of documents": Case(lambda d: d.users.find({"m": d.n})),
     "wire_bytes received": Case(lambda d: d.users.find({"group": 1}, fields=["n"])),

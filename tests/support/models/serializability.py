@@ -77,11 +77,11 @@ class Session:
         if not filter and sort is None:
             key = by_id
         if rng.random() < 0.3:
-            found = self.tx.find_one("c", filter, sort, fields=rng.choice([None, ["token"]]))
+            found = self.tx.find_one("c", filter, sort=sort, fields=rng.choice([None, ["token"]]))
             limit, offset, has_more, documents = 1, 0, None, [] if found is None else [found]
         else:
             limit, offset = rng.choice([None, 0, 1, 2, 2, 3]), rng.choice([0, 0, 1, 3])
-            result = self.tx.find("c", filter, sort, limit, offset)
+            result = self.tx.find("c", filter, sort=sort, limit=limit, offset=offset)
             has_more, documents = result.has_more, result.documents
             if rng.random() < 0.2:
                 self.expect_count(matches, result.total)

@@ -46,7 +46,7 @@ def counting(d: Dataset, tx: Any) -> int:
 
 def searching(d: Dataset, tx: Any) -> Any:
     tx.put("users", d.new, NEW)
-    return tx.find("users", UNINDEXED, "data", 10)
+    return tx.find("users", UNINDEXED, sort="data", limit=10)
 
 
 def store_expiring(d: Dataset) -> None:
@@ -114,12 +114,14 @@ LARGE_WRITES = {
     "update_where one unindexed": Case(lambda d: d.users.update_where({"m": d.n}, VISIT)),
     "update_where limit unindexed": Case(lambda d: d.users.update_where(UNINDEXED, VISIT, limit=2)),
     "update_where upsert": Case(lambda d: d.users.update_where({"m": -d.n}, VISIT, upsert=True)),
-    "find_one_and_update tied": Case(lambda d: d.users.find_one_and_update({}, VISIT, "missing")),
+    "find_one_and_update tied": Case(
+        lambda d: d.users.find_one_and_update({}, VISIT, sort="missing")
+    ),
     "find_one_and_update computed": Case(
-        lambda d: d.users.find_one_and_update(COMPUTED, VISIT, "data")
+        lambda d: d.users.find_one_and_update(COMPUTED, VISIT, sort="data")
     ),
     "find_one_and_update contended": Case(
-        beside_writes(lambda d: d.users.find_one_and_update(UNINDEXED, VISIT, "data"))
+        beside_writes(lambda d: d.users.find_one_and_update(UNINDEXED, VISIT, sort="data"))
     ),
     "transaction count": Case(in_transaction(counting), needs=("atomic",)),
     "transaction count contended": Case(beside_writes(in_transaction(counting)), needs=("atomic",)),

@@ -64,14 +64,14 @@ def test_short_calls_on_cached_data_use_no_thread(run, mode):
             lambda: jobs.pop("c", None),
             lambda: jobs.count(),
             lambda: jobs.count(new),
-            lambda: jobs.find(new, "n", 3),
-            lambda: jobs.find_one(new, "n", fields=["n"]),
-            lambda: jobs.find_one_and_update(new, {"$set": {"seen": True}}, "n"),
-            lambda: jobs.find_one_and_update({"state": "absent"}, {"$set": {"n": 0}}, "n"),
+            lambda: jobs.find(new, sort="n", limit=3),
+            lambda: jobs.find_one(new, sort="n", fields=["n"]),
+            lambda: jobs.find_one_and_update(new, {"$set": {"seen": True}}, sort="n"),
+            lambda: jobs.find_one_and_update({"state": "absent"}, {"$set": {"n": 0}}, sort="n"),
             lambda: db.put("jobs", "a", {}),
-            lambda: db.find_one("jobs", new, "n"),
+            lambda: db.find_one("jobs", new, sort="n"),
             lambda: typed.put("t", Job("typed", 1)),
-            lambda: jobs.find_one_and_delete(new, "n"),
+            lambda: jobs.find_one_and_delete(new, sort="n"),
         ):
             await without_thread(call)
         assert await without_thread(lambda: typed.get("t")) == Job("typed", 1)
@@ -91,14 +91,16 @@ def test_unbounded_calls_use_a_thread(run, mode):
                 jobs.put_many([(f"k{n}", {}) for n in range(200)]),
                 jobs.find({"state": "new"}),
                 jobs.find_one({"n": -1}),
-                jobs.find_one(last, "n"),
+                jobs.find_one(last, sort="n"),
                 jobs.count(last),
                 jobs.count({"_id": {"$gt": "j"}, "last": True}),
-                jobs.find_one_and_update(last, {"$inc": {"claims": 1}}, "n"),
+                jobs.find_one_and_update(last, {"$inc": {"claims": 1}}, sort="n"),
             ):
                 assert await uses_thread(call)
         assert (await jobs.get("j1999"))["claims"] == 2
-        assert (await without_thread(lambda: jobs.find({"state": "new"}, "n", 3))).total == 2000
+        assert (
+            await without_thread(lambda: jobs.find({"state": "new"}, sort="n", limit=3))
+        ).total == 2000
 
     run(test, mode, count=2000)
 
@@ -142,8 +144,8 @@ def test_a_declined_call_has_no_effect_and_is_counted_once(run):
         assert await uses_thread(jobs.put("a", {"n": 0}))
         assert await uses_thread(jobs.update("a", {"$inc": {"n": 1}}))
         assert await uses_thread(jobs.put_many([("b", {})]))
-        assert await uses_thread(jobs.find_one(new, "n"))
-        assert await uses_thread(jobs.find_one_and_update(new, {"$inc": {"claims": 1}}, "n"))
+        assert await uses_thread(jobs.find_one(new, sort="n"))
+        assert await uses_thread(jobs.find_one_and_update(new, {"$inc": {"claims": 1}}, sort="n"))
         counts = {name: each["count"] for name, each in (await db.calls()).items()}
         names = "put", "update", "batch", "find", "find_one_and_update"
         assert [counts[name] for name in names] == [1] * 5
@@ -234,7 +236,9 @@ def test_a_cancelled_task_gets_the_document_that_it_has_claimed(run):
         claimed = []
 
         async def work():
-            claimed.append(await jobs.find_one_and_update({"state": "new"}, {"state": "run"}, "n"))
+            claimed.append(
+                await jobs.find_one_and_update({"state": "new"}, {"state": "run"}, sort="n")
+            )
             await asyncio.Event().wait()
 
         with paused("commit"):
@@ -273,7 +277,7 @@ def test_a_timeout_that_a_claim_outlasts_cancels_nothing_later(run):
         async with asyncio.timeout(None) as limit:
             blocked.__enter__()
             expiring = asyncio.create_task(expire(limit))
-            job = await jobs.find_one_and_update({"state": "new"}, {"state": "run"}, "n")
+            job = await jobs.find_one_and_update({"state": "new"}, {"state": "run"}, sort="n")
         await expiring
         await asyncio.sleep(0)
         assert limit.expired() and job.id == "j0"

@@ -12,7 +12,8 @@ from libc.string cimport memcmp, memcpy, memmove, memset, strcmp
 
 from velocity._core.core cimport *
 from velocity._core.document cimport (
-    Document, PyObject_Free, Records, document_begin, document_bytes, document_fields, document_new,
+    Document, PyObject_Free, Records, document_begin, document_bytes, document_fields,
+    document_mark_part, document_new,
     document_new_many, document_shared, id_bytes, pyobject_new, pyobject_set_dealloc,
     pyobject_steal, records_new,
 )
@@ -33,7 +34,7 @@ from velocity._core.foreign import plain
 from velocity._core.reprs import lazy_repr, query_result_repr
 from velocity._core.suggestions import similar
 from velocity._core.usage import (
-    check_ids, check_page, check_positional_sort, check_update, check_upsert,
+    check_ids, check_page, misplaced_arguments, reject,
     warn_outside_transaction)
 from velocity._core.errors import (
     HANDLES_KEEP_OPEN, NOTHING_CHANGED, BackupError, ConfigError, ConflictError, CorruptionError,

@@ -129,8 +129,10 @@ VEL_INLINE bool is_operator(PyObject *key) {
 
 static bool is_path(PyObject *key) {
     if (vel_unlikely(!PyUnicode_CheckExact(key) || !PyUnicode_IS_COMPACT_ASCII(key)))
-        return PyUnicode_Check(key) && PyUnicode_FindChar(key, '.', 0, PY_SSIZE_T_MAX, 1) >= 0;
+        return PyUnicode_Check(key) && (PyUnicode_FindChar(key, '.', 0, PY_SSIZE_T_MAX, 1) >= 0 ||
+                                        PyUnicode_EqualToUTF8(key, "_id"));
     const char *at = (const char *)((const PyASCIIObject *)(const void *)key + 1);
+    if (vel_unlikely(*at == '_') && !strcmp(at, "_id")) return true;
     while (*at && *at != '.') at++;
     return *at;
 }

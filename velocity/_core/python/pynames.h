@@ -65,7 +65,7 @@ int pynames_number(vel_names *n, PyObject *name, bool add, uint32_t *number,
 
 /* Whether a dict is an update with operators: one of its keys starts with $. Never raises. */
 bool dict_has_operators(PyObject *dict);
-/* Whether one of a dict's keys contains a dot. Never raises. */
+/* Whether one of a dict's keys contains a dot, or is "_id". Never raises. */
 bool dict_has_paths(PyObject *dict);
 
 #endif

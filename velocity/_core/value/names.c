@@ -140,6 +140,7 @@ vel_status names_assign(vel_names *n, uint32_t number, const uint8_t *name, size
     uint8_t *bytes = reserve_entries(n, number) ? NULL : malloc(size ? size : 1);
     if (!bytes) return VEL_E_NOMEM;
     memcpy(bytes, name, size);
+    if (size == 3 && !memcmp(name, "_id", 3)) atomic_set_relaxed(&n->has_id, true);
     bool fills_gap = number <= n->extent;
     vel_name *entry = names_entry(n, number);
     entry->bytes = bytes;

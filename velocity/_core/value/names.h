@@ -72,7 +72,11 @@ typedef struct vel_names {
     bool sealed;                    /* release */
     bool read_only;                 /* another engine assigns the numbers: only names_read adds */
     bool native_types;              /* atomic; never cleared */
+    bool has_id;                    /* atomic; never cleared */
 } vel_names;
+
+/* Whether "_id" has been one of the names. If not, no encoded document has such a field. */
+VEL_INLINE bool names_has_id(const vel_names *n) { return atomic_get_relaxed(&n->has_id); }
 
 /* Whether values of the native types (value.h) may be encoded with this dictionary. */
 VEL_INLINE bool names_native_types(const vel_names *n) {

@@ -4,14 +4,13 @@ They run the ordinary methods. Where the core would wait for a lock or the disk,
 small bound, they raise WouldBlock instead, before any effect. The call is then made in a thread.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NoReturn
 
 from velocity._core.document import Document
 from velocity._core.engine import WouldBlock
 from velocity._core.errors import DuplicateKeyError
 from velocity.py.api.backend import Backend, Op
-from velocity.py.api.checks.usage import check_arguments
 from velocity.py.api.methods import METHODS
 from velocity.py.api.writes.filtered_writes import as_written
 from velocity.py.embedded.collection import EmbeddedCollection
@@ -85,19 +84,9 @@ class InlineEventualCollection(InlineCollection):
     setdefault = _decline
 
 
-def _declining(name: str) -> Callable[..., NoReturn]:
-    """Return a method that only issues the call's warnings, which a thread would not."""
-
-    def call(_: InlineCollection, /, *args: Any, **kwargs: Any) -> NoReturn:
-        check_arguments(name, args, kwargs)
-        raise WouldBlock
-
-    return call
-
-
 for _method in METHODS.values():
     if _method.writes_documents and (_method.atomic or _method.removes):
-        setattr(InlineEventualCollection, _method.name, _declining(_method.name))
+        setattr(InlineEventualCollection, _method.name, _decline)
 
 
 def inline_handle(collection: EmbeddedCollection) -> Any:

@@ -103,6 +103,6 @@ class ReplicatedRunner(Runner):
     def _find(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         """The result must count its `total` through the node, not in this replica."""
         kwargs.pop("timeout", None)
-        _, args, kwargs, _, decode = request_for(self._collection, METHODS["find"], args, kwargs)
+        *_, decode = request_for(self._collection, METHODS["find"], args, kwargs)
         assert decode is not None
         return decode(self.local.find(*args, **kwargs))

@@ -33,7 +33,6 @@ from velocity.py.aio.wrappers import (
     scans,
 )
 from velocity.py.api.checks.sampling import Check, Sampler
-from velocity.py.api.checks.usage import CHECKS, check_arguments
 from velocity.py.api.collection import REQUIRED, Filter, Level
 from velocity.py.api.methods import METHODS, Timeout
 from velocity.py.api.typed.collection import TypedCollection
@@ -71,11 +70,6 @@ def _review_inline(sampler: Sampler, checks: list[Check]) -> None:
     if sampler.due(checks):
         raise WouldBlock
     sampler.report(checks)
-
-
-async def _without_warnings(call: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
-    """Make a call as the library, which issues no UsageWarning."""
-    return await call(*args, **kwargs)
 
 
 def _forwards[S, **P, R](method: Callable[Concatenate[S, P], R]) -> Async[S, P, R]:
@@ -122,10 +116,7 @@ class AsyncTypedDocuments[Sync: TypedDocuments[Any], T](AsyncWrapper[Sync]):
                 check_write(self._sync.untyped)
             run = self._runner.wait_or_stop if METHODS[name].bounded else self._runner.wait
             return await run(convert)
-        call = self._method(verb)
-        if name in CHECKS and not METHODS[name].writes_documents:  # the typed method has checked
-            call = partial(_without_warnings, call)
-        result = await call(*arguments, **options)
+        result = await self._method(verb)(*arguments, **options)
         if isinstance(result, (list, QueryResult)) and len(result) > ITEMS_MAX:
             return await self._runner.wait(convert, result)
         return convert(result)
@@ -276,7 +267,6 @@ class AsyncTypedCollection[T](
                 pass
         else:
             check_write(collection)
-            check_arguments(name, args, kwargs)
         limits = Limits(kwargs.pop("timeout", None))
         claim = partial(runner.wait, limits.run, getattr(self._sync, name), *args, **kwargs)
         # An interrupted call to a server would have an unknown outcome.

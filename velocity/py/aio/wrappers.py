@@ -15,7 +15,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, Concatenate
 
-from velocity._core.engine import WouldBlock, check_write, without_commit_wait
+from velocity._core.engine import WouldBlock, as_parts, check_write, without_commit_wait
 from velocity._core.limits import Limits
 from velocity._core.usage import PymongoRemedies
 from velocity.py.aio.arguments import are_small
@@ -24,7 +24,8 @@ from velocity.py.aio.cursor import AsyncCursor
 from velocity.py.aio.sampling import pending_review
 from velocity.py.aio.watch import AsyncWatch, WatchOpening
 from velocity.py.api.call_forms import is_plain
-from velocity.py.api.checks.usage import CHECKS, QUERIES, check_arguments, check_query, query_of
+from velocity.py.api.checks.arguments import CHECKS, checked_operations
+from velocity.py.api.checks.usage import QUERIES
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import METHODS, method_names
 from velocity.py.api.reads.cursor import Cursor
@@ -41,7 +42,7 @@ SCAN_BURST = 256  # documents that a scan yields before other tasks get to run
 
 _DOCUMENT_WRITES = {name for name, method in METHODS.items() if method.writes_documents}
 CLAIMS = method_names(claims=True)
-_CHECKED = _DOCUMENT_WRITES | CHECKS.keys()
+_TAKE_OPERATIONS = method_names(takes_operations=True)
 
 type Async[S, **P, T] = Callable[Concatenate["AsyncWrapper[S]", P], Coroutine[Any, Any, T]]
 
@@ -128,32 +129,42 @@ def copy_metadata[F: Callable[..., Any]](call: F, method: Any) -> F:
     return call
 
 
-def _check_usage(sync: Any, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
-    """Issue the warnings of a call that does not run in the caller's thread."""
+def _check_write(sync: Any, args: tuple[Any, ...]) -> None:
+    """Like `check_write`, for a call that does not run in the caller's context."""
     handle = getattr(sync, "_jobs", sync)  # a queue writes to its collection
     if isinstance(handle, TypedCollection):
         handle = handle.untyped
-    elif name == "query":  # its only argument has the collection's name
-        handle = None
     elif not isinstance(handle, Collection):  # the first argument is a collection's name
         handles = getattr(sync, "_handles", {})  # a transaction has none
         handle = handles.get(args[0]) if args and isinstance(args[0], str) else None
-        args = args[1:]
-    if handle is not None and name in _DOCUMENT_WRITES:
+    if handle is not None:
         check_write(handle)
-    check_arguments(name, args, kwargs)
+
+
+def _check_arguments(sync: Any, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
+    """Make the checks of the synchronous method, for a call that is sent instead."""
+    if name in CHECKS and isinstance(sync, Collection):
+        CHECKS[name](sync.name, *args, **kwargs)
+    elif name in _TAKE_OPERATIONS:
+        for each in (*args, *kwargs.values()):
+            checked_operations(each)
+
+
+async def _projected(sent: Awaitable[Any], collection: str, fields: Any) -> Any:
+    return as_parts(collection, fields, await sent)
 
 
 def _run(
     wrapper: AsyncWrapper[Any], name: str, args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> Awaitable[Any]:
     """Make a call that may wait."""
-    runner = wrapper._runner
-    if not runner.barriers and (name not in _CHECKED or is_plain(name, args, kwargs)):
-        if (sent := runner.send(wrapper._sync, name, args, kwargs)) is not None:
-            return sent
+    runner, sync = wrapper._runner, wrapper._sync
+    if not runner.barriers and (name not in _DOCUMENT_WRITES or is_plain(name, args, kwargs)):
+        _check_arguments(sync, name, args, kwargs)
+        if (sent := runner.send(sync, name, args, kwargs)) is not None:
+            return _projected(sent, sync.name, kwargs["fields"]) if "fields" in kwargs else sent
     run = runner.wait_or_stop if name in METHODS and METHODS[name].bounded else runner.wait
-    return run(getattr(wrapper._sync, name), *args, **kwargs)
+    return run(getattr(sync, name), *args, **kwargs)
 
 
 def _run_claim(
@@ -202,8 +213,8 @@ def _inline_first[S, **P, T](
                 return without_commit_wait(getattr(handle, name), *args, **kwargs)
             except WouldBlock:
                 pass
-        elif name in _CHECKED:
-            _check_usage(self._sync, name, args, kwargs)
+        elif name in _DOCUMENT_WRITES:
+            _check_write(self._sync, args)
         return await run(self, name, args, kwargs)
 
     return copy_metadata(call, method)
@@ -237,8 +248,8 @@ def never_inline[S, **P, T](method: Callable[Concatenate[S, P], T]) -> Async[S, 
     run = _run_claim if name in CLAIMS else _run
 
     async def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> T:
-        if name in _CHECKED:
-            _check_usage(self._sync, name, args, kwargs)
+        if name in _DOCUMENT_WRITES:
+            _check_write(self._sync, args)
         if name in QUERIES and (review := pending_review(self, name, args, kwargs)):
             await review
         result: T = await run(self, name, args, kwargs)
@@ -307,14 +318,7 @@ def cursors[S, **P, T](
     """Wrap a cursor as an asynchronous iterator."""
 
     def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> AsyncCursor[T]:
-        _check_usage(self._sync, method.__name__, args, kwargs)
-
-        def open() -> Cursor[T]:
-            if isinstance(self._sync, Collection):
-                check_query(self._sync, query_of(method.__name__, args, kwargs))
-            return _bound_method(self, method)(*args, **kwargs)
-
-        return AsyncCursor(open, self._runner)
+        return AsyncCursor(partial(_bound_method(self, method), *args, **kwargs), self._runner)
 
     return copy_metadata(call, method)
 

@@ -5,15 +5,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
-from functools import wraps
+from functools import partial, wraps
 from typing import TYPE_CHECKING, Any
 
-from velocity._core.engine import check_write
+from velocity._core.engine import check_write, checked_pair
 from velocity._core.errors import DuplicateKeyError, NotFoundError
 from velocity._core.limits import within
-from velocity.py.api.checks.usage import check_arguments, check_query, query_of
+from velocity.py.api.checks.arguments import CHECKS
+from velocity.py.api.checks.usage import check_query, query_of
 from velocity.py.api.methods import Access, method_names
 from velocity.py.language.id_field import ID
 from velocity.py.runtime.deferred import Deferred
@@ -33,18 +34,20 @@ def is_plain(name: str, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> boo
     if name == "update":
         return "upsert" not in kwargs
     if name in _TAKE_PAIRS:
-        return not isinstance(args[0] if args else kwargs.get("pairs"), Mapping)
+        return isinstance(args[0] if args else kwargs.get("pairs"), (list, tuple))
     return "batch_size" not in kwargs
 
 
-def accepts_mapping[**P, T](method: Callable[P, T]) -> Callable[P, T]:
-    """Let a method that takes `pairs` take a mapping instead."""
+def takes_pairs[**P, T](method: Callable[P, T]) -> Callable[P, T]:
+    """Let a method that takes `pairs` take a mapping instead. Check lazy pairs as it reads them."""
     run: Callable[..., T] = method
 
     @wraps(method)
     def call(collection: Collection, /, pairs: Any, **kwargs: Any) -> T:
         if isinstance(pairs, Mapping):
             pairs = list(pairs.items())
+        elif not isinstance(pairs, (list, tuple, str)) and isinstance(pairs, Iterable):
+            pairs = map(partial(checked_pair, collection.name), pairs)
         return run(collection, pairs, **kwargs)
 
     wrapper: Callable[..., T] = call
@@ -62,7 +65,7 @@ def accepts_batch_size[**P](method: Callable[P, int]) -> Callable[P, int]:
             kwargs.pop("batch_size", None)
             return run(collection, *args, **kwargs)
         check_write(collection)
-        check_arguments(name, args, kwargs)
+        CHECKS[name](collection.name, *args, **kwargs)
         check_query(collection, query_of(name, args, kwargs))
         return within(kwargs.pop("timeout", None), collection._in_batches, name, args, kwargs)
 

@@ -31,7 +31,6 @@ from velocity._core.limits import within
 from velocity._core.suggestions import similar
 from velocity._core.usage import advisory
 from velocity.py.api.backend import Backend, Capabilities, backend_for_config
-from velocity.py.api.checks.usage import checks_arguments
 from velocity.py.api.collection import Collection
 from velocity.py.api.handles import CollectionEntries, ProxyCollection, Tracer
 from velocity.py.api.memoized.decorator import memoize
@@ -613,7 +612,6 @@ class VelocityDB:
         self._check_open()
         return transact(self, compare, then, otherwise)
 
-    @checks_arguments
     def query(
         self, query: Query, *, consistency: Consistency | str | None = None, timeout: Timeout = None
     ) -> QueryResult:
@@ -633,10 +631,10 @@ class VelocityDB:
             timeout,
             self.collection(query.collection).find,
             query.filter,
-            query.sort,
-            query.limit,
-            query.offset,
-            query.fields,
+            sort=query.sort,
+            limit=query.limit,
+            offset=query.offset,
+            fields=query.fields,
             consistency=consistency,
         )
 

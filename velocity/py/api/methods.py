@@ -11,9 +11,10 @@ from enum import Enum
 from functools import partial, wraps
 from typing import Any, Literal, NamedTuple
 
-from velocity._core.engine import check_write
+from velocity._core.engine import as_parts, check_write
 from velocity._core.limits import Limits
-from velocity.py.api.checks.usage import check_query, checks_arguments, query_of, register_query
+from velocity.py.api.checks.arguments import CHECKS, checked_operations
+from velocity.py.api.checks.usage import check_query, query_of, register_query
 from velocity.py.records.frozen import frozen_dataclass
 
 Timeout = float | timedelta | None
@@ -105,6 +106,7 @@ class Method:
     _merges: bool = False  # it may change some fields of a document, and so store all again
     _is_prepared: bool = False  # a cluster does its work in steps, ahead of its entry
     _ends_handles: bool = False  # earlier handles of the collection stop working
+    _wire_order: tuple[str, ...] = ()  # of its arguments, if the wire has more by position than it
 
     @property
     def writes_documents(self) -> bool:
@@ -121,6 +123,8 @@ class Method:
             **kwargs: The keyword arguments of the call.
         """
         attribute = getattr(handle, self.name)
+        if self._wire_order and 1 < len(args) <= len(self._wire_order):
+            return attribute(**dict(zip(self._wire_order, args)), **kwargs)
         return attribute if self.is_property else attribute(*args, **kwargs)
 
     def only_reads(self, arguments: Iterable[Any]) -> bool:
@@ -163,6 +167,8 @@ _MANY_IDS = {**_ONE_ID, "by_id": "many"}
 _BULK = {**_MANY_IDS, "bounded": True, "untimed": True, "metric": "batch"}
 _OPERATIONS = {**_QUERY, "takes_operations": True, "metric": "batch"}
 _COLUMNS = {"wire": None, "traced": True, "bounded": True, "_has_id_order": True}
+_FIND = {**_QUERY, "reads_inline": True, "metric": "find", "_has_id_order": True}
+_PAGE = ("filter", "sort", "limit", "offset", "fields")
 _DDL = {"changes_catalog": True, "traced": True}
 
 _TABLE = (
@@ -207,8 +213,8 @@ _TABLE = (
     # Queries
     _collection("scan", _READ, wire="_begin_scan"),
     _collection("scan_page", _READ, wire="_page", internal=True),
-    _collection("find", _READ, reads_inline=True, metric="find", _has_id_order=True, **_QUERY),
-    _collection("find_one", _READ, reads_inline=True, metric="find", _has_id_order=True, **_QUERY),
+    _collection("find", _READ, _wire_order=_PAGE, **_FIND),
+    _collection("find_one", _READ, _wire_order=_PAGE[:2], **_FIND),
     _collection("first_match", _READ, wire="_first_match", internal=True, bounded=True),
     _collection("count", _READ, reads_inline=True, metric="count", _summarizes=True, **_QUERY),
     _collection("distinct", _READ, _summarizes=True, **_QUERY),
@@ -222,14 +228,27 @@ _TABLE = (
     _collection(
         "read_cursor", _READ, wire="_read_cursor", internal=True, bounded=True, pinned=True
     ),
-    _collection("explain", _READ, **_QUERY),
+    _collection("explain", _READ, _wire_order=_PAGE[:4], **_QUERY),
     _collection("search", _READ, metric="search", _follows_writes=True, **_QUERY),
     _collection("watch", _READ, wire="_changes", _follows_writes=True),
     # Writes by filter
     _collection(
-        "find_one_and_update", _WRITE, bounded=True, metric="find_one_and_update", **_CLAIM
+        "find_one_and_update",
+        _WRITE,
+        bounded=True,
+        metric="find_one_and_update",
+        _wire_order=("filter", "update", "sort", "upsert", "return_new"),
+        **_CLAIM,
     ),
-    _collection("find_one_and_delete", _WRITE, bounded=True, removes=True, metric="find", **_CLAIM),
+    _collection(
+        "find_one_and_delete",
+        _WRITE,
+        bounded=True,
+        removes=True,
+        metric="find",
+        _wire_order=_PAGE[:2],
+        **_CLAIM,
+    ),
     _collection("update_where", _WRITE, metric="update", **_QUERY),
     _collection("delete_where", _WRITE, removes=True, metric="delete", **_QUERY),
     _collection("backfill", _WRITE, wire="_backfill", internal=True),
@@ -396,9 +415,13 @@ def intercepted[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     writes = method.writes_documents
     queries = method.target is Target.COLLECTION and register_query(function)
     joins = queries == "pipeline"
+    check, has_operations = CHECKS.get(method.name), method.takes_operations
+    projects = "fields" in (function.__kwdefaults__ or ())
 
     @wraps(function)
     def call(handle: Any, /, *args: Any, **kwargs: Any) -> T:
+        if check:
+            check(handle.name, *args, **kwargs)
         if writes:
             check_write(handle)
         if queries and (handle._native_types or (joins and getattr(handle, "_bindings", None))):
@@ -411,15 +434,21 @@ def intercepted[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     @wraps(function)
     def bounded_call(handle: Any, /, *args: Any, timeout: Timeout = None, **kwargs: Any) -> T:
         if timeout is not None:
-            return Limits(timeout).run(call, handle, *args, **kwargs)
+            return Limits(timeout).run(bounded_call, handle, *args, **kwargs)
+        if check:  # as in `call`, to save its frame
+            check(handle.name, *args, **kwargs)
+        elif has_operations:
+            args = tuple(map(checked_operations, args))
+            kwargs = {name: checked_operations(each) for name, each in kwargs.items()}
         if writes:
             check_write(handle)
         if queries and (handle._native_types or (joins and getattr(handle, "_bindings", None))):
             check_query(handle, query_of(method.name, args, kwargs))
-        if handle._intercepts:  # as in `call`, to save its frame
+        if handle._intercepts:
             result: T = handle._intercept(method, function, args, kwargs)
-            return result
-        return run(handle, *args, **kwargs)
+        else:
+            result = run(handle, *args, **kwargs)
+        return as_parts(handle.name, kwargs.get("fields"), result) if projects else result
 
     wrapper: Callable[..., T] = bounded_call if method.bounded else call
-    return checks_arguments(wrapper)
+    return wrapper

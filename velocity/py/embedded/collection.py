@@ -21,7 +21,6 @@ from velocity._core.engine import (
 )
 from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.limits import checked, held_list, remaining, unlimited
-from velocity._core.usage import check_added
 from velocity.py.api.checks.usage import check_operands
 from velocity.py.api.collection import Collection, Filter, Level
 from velocity.py.api.collection.queries import project_in_place
@@ -75,7 +74,7 @@ class EmbeddedCollection(MatchWriter, EmbeddedQueries, Collection):  # type: ign
         self, fields: Fields, *, ttl: TimeToLive | None = None, consistency: Level = None
     ) -> str:
         if type(fields) is not dict or ID in fields:
-            check_added(fields)
+            return super().add(fields, ttl=ttl, consistency=consistency)
         id = new_id()  # as in Collection, without the interception, which `insert` does in C
         self.insert(id, fields, ttl=ttl, consistency=consistency)
         return id

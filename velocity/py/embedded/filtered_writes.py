@@ -219,7 +219,7 @@ def first_match(
     with collection._attempts("the search") as attempts:
         while attempts.begin():
             changes = Changes(collection)
-            if (found := collection.find_one(filter, sort)) is not None or attempts.locked:
+            if (found := collection.find_one(filter, sort=sort)) is not None or attempts.locked:
                 return found
             try:
                 ids = changes.take()

@@ -278,7 +278,7 @@ class RpcBackend(Backend):
 def first_match(collection: Collection, filter: Any, sort: Any) -> Document | None:
     """Collection._first_match on an RpcBackend. `find_one` is faster, but can miss a match that
     moves within an index, which only the process that has the data can detect."""
-    found = collection.find_one(filter, sort)
+    found = collection.find_one(filter, sort=sort)
     if found is None:
         found = cast(RpcBackend, collection._backend).call("first_match", collection, filter, sort)
     return found
@@ -348,7 +348,10 @@ class RpcCollection(CollectionHandle):
         try:
             if self.consistency is Consistency.EVENTUAL:  # which has no claims
                 return bool(self.update_where(filter, update, upsert=True))
-            return self.find_one_and_update(filter, update, None, True, False, ttl=ttl) is None
+            return (
+                self.find_one_and_update(filter, update, upsert=True, return_new=False, ttl=ttl)
+                is None
+            )
         except QueryError as error:
             if error.code != "id_mismatch":
                 raise

@@ -12,11 +12,11 @@ from velocity._core.engine import QueryResult
 from velocity._core.limits import checked, remaining
 from velocity.py.api.collection import REQUIRED, Collection
 from velocity.py.api.methods import METHODS, Access, Method, method_names
+from velocity.py.api.writes.bulk import with_id
 from velocity.py.api.writes.revisions import EXPECTED_REVISION
 from velocity.py.language.arguments import has_operators
 from velocity.py.records.results import CASRequest
 from velocity.py.records.staleness import stale
-from velocity.py.values.ids import new_id
 
 if TYPE_CHECKING:
     from velocity.py.rpc.backend import RpcCollection
@@ -71,7 +71,7 @@ def _without_unset(kwargs: dict[str, Any]) -> dict[str, Any]:
 
 
 def add(_: Collection, /, fields: Any, *, ttl: Any = None, consistency: Any = None) -> _Rewritten:
-    id = new_id()
+    id, fields = with_id(fields)
     return "insert", (id, fields), {"ttl": ttl, "consistency": consistency}, lambda _: id
 
 

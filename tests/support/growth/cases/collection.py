@@ -117,13 +117,15 @@ QUERIES = {
     "find $in": Indexed(lambda d: d.users.find({"n": {"$in": [d.n, d.n + 5]}})),
     "find $or": Indexed(lambda d: d.users.find({"$or": [{"n": d.n}, {"group": GROUPS}]})),
     "find ids": Case(lambda d: d.users.find({"_id": {"$in": d.ids}})),
-    "find page": Indexed(lambda d: d.users.find({"group": 1}, "-n", 10)),
-    "find merged page": Indexed(lambda d: d.users.find({"group": {"$in": [1, 2]}}, "n", 10)),
-    "find page of ids": Case(lambda d: d.users.find({"_id": {"$gt": d.id}}, "_id", 10)),
+    "find page": Indexed(lambda d: d.users.find({"group": 1}, sort="-n", limit=10)),
+    "find merged page": Indexed(
+        lambda d: d.users.find({"group": {"$in": [1, 2]}}, sort="n", limit=10)
+    ),
+    "find page of ids": Case(lambda d: d.users.find({"_id": {"$gt": d.id}}, sort="_id", limit=10)),
     "find page with ties": Indexed(
         lambda d: d.users.find({"n": {"$gt": d.n}}, sort=["n", "_id"], limit=10)
     ),
-    "find newest with ties": Indexed(lambda d: d.users.find({}, ["-n", "_id"], 10)),
+    "find newest with ties": Indexed(lambda d: d.users.find({}, sort=["-n", "_id"], limit=10)),
     "find unindexed": Case(lambda d: d.users.find({"m": d.n}), SCAN),
     "find unindexed top": Case(lambda d: d.users.find(sort="-m", limit=3), SCAN, BUFFERS),
     "find all": Case(lambda d: d.users.find(), LINEAR),
@@ -200,7 +202,7 @@ QUERIES = {
 }
 BY_FILTER = {
     "find_one_and_update": Atomic(
-        lambda d: d.users.find_one_and_update({"group": 1}, VISIT, "-n"), indexed=True
+        lambda d: d.users.find_one_and_update({"group": 1}, VISIT, sort="-n"), indexed=True
     ),
     "find_one_and_update upsert": Atomic(
         lambda d: d.users.find_one_and_update({"n": -d.n}, VISIT, upsert=True), indexed=True

@@ -39,7 +39,7 @@ METHODS = {
     ),
     "scan": query(lambda d, tx: drain(tx.scan("users", start=d.id, limit=10)), indexed=False),
     "scan first": query(lambda d, tx: next(tx.scan("users", start=d.id)), indexed=False),
-    "find": query(lambda d, tx: tx.find("users", {"group": 0}, "-n", 10)),
+    "find": query(lambda d, tx: tx.find("users", {"group": 0}, sort="-n", limit=10)),
     "find_one": query(lambda d, tx: tx.find_one("users", {"group": 1})),
     "count": query(lambda d, tx: tx.count("users", ten(d)) == 10),
     "count all": query(lambda d, tx: tx.count("users"), indexed=False),

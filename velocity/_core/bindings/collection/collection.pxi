@@ -796,6 +796,8 @@ cdef class CollectionBase:
             try:
                 if kind != WRITE_EDIT:
                     document_encode(self, id, fields, &body)
+                    if kind == WRITE_PUT:
+                        check_encoded(self, id, fields)
                 elif not edits_encode(fields, self.c.names, &body):
                     return None
                 w.body = body.data
@@ -843,7 +845,8 @@ cdef class CollectionBase:
         if upsert:
             return self._upsert(id, fields, ttl=ttl, array_filters=array_filters,
                                 consistency=consistency)
-        check_update_usage(fields)
+        if not is_ordinary_update(fields):
+            check_update(fields, id)
         if has_operators(fields) or array_filters is not None:
             changes = None if array_filters is not None else simple_changes(fields)
             if changes is None:
@@ -914,6 +917,7 @@ cdef class CollectionBase:
                 else:
                     id, fields = as_pair(pair)
                 batch.add(self, id, WRITE_PUT, require, fields, ttl)
+                check_encoded(self, id, fields)
                 in_item = False
                 if limited:
                     check_limits()
@@ -963,6 +967,8 @@ cdef class CollectionBase:
             if not isinstance(id, str) and expected is None and expected_version is None:
                 return self._swap_request(id, consistency, expected_revision)
             raise SchemaError("compare_and_swap requires value, the fields to write on a match")
+        if not (is_ordinary_update(value) and (expected is None or is_ordinary_update(expected))):
+            check_swap(self.name, id, expected, value, expected_version, replace, expected_revision)
         if type(value) is not dict:
             value = as_object("value", value, self._engine.default, self._native_types)
         if expected is not None and type(expected) is not dict:

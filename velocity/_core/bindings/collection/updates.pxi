@@ -62,12 +62,6 @@ cdef bint has_operators(object fields):
         isinstance(name, str) and name.startswith("$") for name in fields)
 
 
-cdef inline int check_update_usage(object update) except -1:
-    if type(update) is not dict or dict_has_paths(update):
-        check_update(update)
-    return 0
-
-
 cdef dict simple_changes(object update):
     """Return the fields that an update merges, or None if it does anything else."""
     if type(update) is not dict or not update:

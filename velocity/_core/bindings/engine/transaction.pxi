@@ -249,6 +249,7 @@ cdef class TransactionBase:
         try:
             if not encodes(c, fields, &draft):
                 return None
+            check_encoded(c, id, fields)
             return self._write_draft(kind, c, name, id, old, &draft, SCHEMA_FILL, ttl)
         finally:
             buffer_free(&draft)
@@ -394,12 +395,11 @@ cdef class TransactionBase:
         return super(TransactionBase, self).get(collection, id, default)
 
     @cython.embedsignature(False)
-    def find_one(self, collection, filter=None, _sort=None, *, sort=None, fields=None,
-                 timeout=None):
-        ("find_one($self, collection, filter=None, sort=None, *, fields=None, timeout=None)"
+    def find_one(self, collection, filter=None, *misplaced, sort=None, fields=None, timeout=None):
+        ("find_one($self, collection, filter=None, *, sort=None, fields=None, timeout=None)"
          "\n--\n\n")
-        if _sort is not None:
-            sort = positional_sort("find_one", _sort, sort)
+        if misplaced:
+            raise misplaced_arguments()
         if sort is None and fields is None and timeout is None:
             if (document := self._find_equal(collection, filter)) is not UNSEEN:
                 return document

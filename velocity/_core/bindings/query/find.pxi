@@ -54,23 +54,6 @@ cdef int sort_by_id(list documents) except -1:
         buffer_free(&unsorted)
 
 
-cdef object positional_sort(str method, object sort, object by_keyword):
-    """A query has a parameter for each way to pass `sort`, because only one of them may warn."""
-    if by_keyword is not None:
-        raise TypeError(f"{method}() got multiple values for argument 'sort'")
-    if type(sort) is not str and not starts_as_sort(sort):
-        check_positional_sort(method, sort)
-    return sort
-
-
-cdef bint starts_as_sort(object sort) except -1:
-    """Return True for the usual lists that cannot be a projection, which saves a call of Python."""
-    if type(sort) not in (list, tuple) or not sort:
-        return False
-    first = sort[0]
-    return type(first) is not str or (<str>first).startswith("-")
-
-
 cdef class QueryBase(QueryExecutor):
     """Adds the query entry points on which py/embedded/queries.py builds."""
     cdef dict _shapes           # shape hash -> tuple of _Shape
@@ -336,12 +319,12 @@ cdef class QueryBase(QueryExecutor):
             bound_query_close(&a)
 
     @cython.embedsignature(False)
-    def find_one(self, filter=None, _sort=None, *, sort=None, fields=None, consistency=None,
+    def find_one(self, filter=None, *misplaced, sort=None, fields=None, consistency=None,
                  timeout=None):
-        ("find_one($self, filter=None, sort=None, *, fields=None, consistency=None, timeout=None)"
+        ("find_one($self, filter=None, *, sort=None, fields=None, consistency=None, timeout=None)"
          "\n--\n\n")
-        if _sort is not None:
-            sort = positional_sort("find_one", _sort, sort)
+        if misplaced:
+            raise misplaced_arguments()
         if timeout is not None:
             return within(timeout, self.find_one, filter, sort=sort, fields=fields,
                           consistency=consistency)
@@ -365,9 +348,10 @@ cdef class QueryBase(QueryExecutor):
     cdef object _find_one_part(self, object filter, object sort, object fields):
         cdef _Selection selection = self._selection(fields)
         if selection is None:
-            return next(iter(self._find_all(filter, sort, 1, 0, fields)), None)
-        document = self._find_one(filter, sort)
-        return None if document is None else selection.part(self, (<Document?>document)._record)
+            document = next(iter(self._find_all(filter, sort, 1, 0, fields)), None)
+        elif (document := self._find_one(filter, sort)) is not None:
+            document = selection.part(self, (<Document?>document)._record)
+        return as_parts(self.name, fields, document)
 
     @cython.final
     cdef object _find_one(self, object filter, object sort):
@@ -389,15 +373,15 @@ cdef class QueryBase(QueryExecutor):
         return documents[0] if documents else None
 
     @cython.embedsignature(False)
-    def find(self, filter=None, _sort=None, limit=None, offset=0, fields=None, *, sort=None,
+    def find(self, filter=None, *misplaced, sort=None, limit=None, offset=0, fields=None,
              consistency=None, timeout=None):
-        ("find($self, filter=None, sort=None, limit=None, offset=0, fields=None, *, "
+        ("find($self, filter=None, *, sort=None, limit=None, offset=0, fields=None, "
          "consistency=None, timeout=None)\n--\n\n")
-        if _sort is not None:
-            sort = positional_sort("find", _sort, sort)
+        if misplaced:
+            raise misplaced_arguments()
         if timeout is not None:
-            return within(timeout, self.find, filter, None, limit, offset, fields, sort=sort,
-                          consistency=consistency)
+            return within(timeout, self.find, filter, sort=sort, limit=limit, offset=offset,
+                          fields=fields, consistency=consistency)
         if has_moved(self):
             return self._moved.find(filter, sort=sort, limit=limit, offset=offset, fields=fields,
                                     consistency=consistency)
@@ -408,9 +392,11 @@ cdef class QueryBase(QueryExecutor):
         if consistency is not None:
             self._check_level(consistency, False)
         if self.e.calls != NULL:
-            return monitored_query(self, "find", self._all_monitored, filter, sort, limit, offset,
-                                   fields)
-        return self._find_all(filter, sort, limit, offset, fields)
+            found = monitored_query(self, "find", self._all_monitored, filter, sort, limit, offset,
+                                    fields)
+        else:
+            found = self._find_all(filter, sort, limit, offset, fields)
+        return found if fields is None else as_parts(self.name, fields, found)
 
     def _all_monitored(self, filter, sort, limit, offset, fields):
         return self._find_all(filter, sort, limit, offset, fields)
@@ -496,31 +482,30 @@ cdef class QueryBase(QueryExecutor):
         return result
 
     @cython.embedsignature(False)
-    def find_one_and_update(self, filter, update, _sort=None, upsert=False, return_new=True, *,
-                            sort=None, fields=None, ttl=None, array_filters=None, consistency=None,
-                            timeout=None):
-        ("find_one_and_update($self, filter, update, sort=None, upsert=False, return_new=True, *, "
+    def find_one_and_update(self, filter, update, *misplaced, sort=None, upsert=False,
+                            return_new=True, fields=None, ttl=None, array_filters=None,
+                            consistency=None, timeout=None):
+        ("find_one_and_update($self, filter, update, *, sort=None, upsert=False, return_new=True, "
          "fields=None, ttl=None, array_filters=None, consistency=None, timeout=None)\n--\n\n")
-        if _sort is not None:
-            sort = positional_sort("find_one_and_update", _sort, sort)
+        if misplaced:
+            raise misplaced_arguments()
         if timeout is not None:
-            return within(timeout, self.find_one_and_update, filter, update, None, upsert,
-                          return_new, sort=sort, fields=fields, ttl=ttl,
+            return within(timeout, self.find_one_and_update, filter, update, sort=sort,
+                          upsert=upsert, return_new=return_new, fields=fields, ttl=ttl,
                           array_filters=array_filters, consistency=consistency)
         if fields is not None:
             part = self._returned_part(fields)
-            return part(self.find_one_and_update(filter, update, None, upsert, return_new,
-                                                 sort=sort, ttl=ttl, array_filters=array_filters,
-                                                 consistency=consistency))
+            found = self.find_one_and_update(filter, update, sort=sort, upsert=upsert,
+                                             return_new=return_new, ttl=ttl,
+                                             array_filters=array_filters, consistency=consistency)
+            return as_parts(self.name, fields, part(found))
         if has_moved(self):
             return self._moved.find_one_and_update(filter, update, sort=sort, upsert=upsert,
                                                    return_new=return_new, ttl=ttl,
                                                    array_filters=array_filters,
                                                    consistency=consistency)
-        if type(upsert) is not bool:
-            check_upsert(upsert)
         check_write(self)
-        check_update_usage(update)
+        check_filtered_write(filter, update)
         check_operands(self, filter)
         if consistency is not None:
             self._check_level(consistency, True)

@@ -104,13 +104,13 @@ cdef class PreparedClaim:
                 buffer_free(&body)
         if self._only is not None:
             if bound is None and self._listless is not None:
-                self._collection.find_one(self._listless, self._sort)  # caches its plan
+                self._collection.find_one(self._listless, sort=self._sort)  # caches its plan
             return False
         update = {**self._constants, **dict(zip(self._given, values)),
                   **dict.fromkeys(self._timed, time_decode_ns(now))}
         found = self._collection._claim(self._filter, update, self._sort, False, True)
         if bound is None and found is not None and self._listless is not None:
-            self._collection.find_one(self._listless, self._sort)  # caches its plan
+            self._collection.find_one(self._listless, sort=self._sort)  # caches its plan
         return found
 
     cdef bytes _encoded(self, dict fields):

@@ -437,11 +437,6 @@ cdef inline bint is_ordinary_call(CollectionBase c, object consistency) except -
     return consistency is None and not is_in_block(c) and c.e.calls == NULL
 
 
-cdef inline bint is_ordinary_update(object update) except -1:
-    """Whether an update causes no warning."""
-    return type(update) is list or (type(update) is dict and not dict_has_paths(update))
-
-
 cdef class MatchWriter(QueryBase):
     """The writes by filter of an embedded collection. Each falls back to that of Collection."""
 
@@ -449,7 +444,8 @@ cdef class MatchWriter(QueryBase):
                      batch_size=None, consistency=None, timeout=None):
         cdef Py_ssize_t count
         if (timeout is None and batch_size is None and is_ordinary_call(self, consistency)
-                and not has_moved(self) and is_ordinary_update(fields)):
+                and not has_moved(self)):
+            check_filtered_write(filter, fields)
             check_operands(self, filter)
             count = write_few(self, filter, fields, array_filters, limit, upsert)
             if count >= 0:
@@ -462,6 +458,7 @@ cdef class MatchWriter(QueryBase):
         cdef Py_ssize_t count
         if (timeout is None and batch_size is None and is_ordinary_call(self, consistency)
                 and not has_moved(self)):
+            check_filtered_write(filter)
             check_operands(self, filter)
             count = write_few(self, filter, None, None, limit)
             if count >= 0:
@@ -471,14 +468,15 @@ cdef class MatchWriter(QueryBase):
                        timeout=timeout)
 
     @cython.embedsignature(False)
-    def find_one_and_delete(self, filter, _sort=None, *, sort=None, fields=None, consistency=None,
+    def find_one_and_delete(self, filter, *misplaced, sort=None, fields=None, consistency=None,
                             timeout=None):
-        ("find_one_and_delete($self, filter, sort=None, *, fields=None, consistency=None, "
+        ("find_one_and_delete($self, filter, *, sort=None, fields=None, consistency=None, "
          "timeout=None)\n--\n\n")
-        if _sort is not None:
-            sort = positional_sort("find_one_and_delete", _sort, sort)
+        if misplaced:
+            raise misplaced_arguments()
         if (timeout is None and fields is None and is_ordinary_call(self, consistency)
                 and not has_moved(self)):
+            check_filtered_write(filter)
             check_operands(self, filter)
             if (document := take_cached(self, filter, sort)) is not None:
                 return document

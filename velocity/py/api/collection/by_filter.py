@@ -38,12 +38,12 @@ class CollectionFilteredWrites(CollectionDefinition):
     @intercepted
     def find_one_and_update(
         self,
-        filter: Filter,
+        filter: Mapping[str, Any],
         update: Mapping[str, Any] | Objects,
+        *,
         sort: SortOrder = None,
         upsert: bool = False,
         return_new: bool = True,
-        *,
         fields: Iterable[str] | None = None,
         ttl: TimeToLive | None = None,
         array_filters: Objects | None = None,
@@ -56,7 +56,7 @@ class CollectionFilteredWrites(CollectionDefinition):
         method to claim jobs.
 
         Args:
-            filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
+            filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. `{}` matches all
                 documents.
             update: The fields to merge, update operators or a pipeline, as for `update`.
             sort: The sort order, as for `find`.
@@ -95,9 +95,9 @@ class CollectionFilteredWrites(CollectionDefinition):
     @intercepted
     def find_one_and_delete(
         self,
-        filter: Filter,
-        sort: SortOrder = None,
+        filter: Mapping[str, Any],
         *,
+        sort: SortOrder = None,
         fields: Iterable[str] | None = None,
         consistency: Level = None,
         timeout: Timeout = None,
@@ -107,7 +107,7 @@ class CollectionFilteredWrites(CollectionDefinition):
         No two callers get the same document.
 
         Args:
-            filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
+            filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. `{}` matches all
                 documents.
             sort: The sort order, as for `find`.
             fields: The fields to return, as for `find_one_and_update`.
@@ -131,7 +131,7 @@ class CollectionFilteredWrites(CollectionDefinition):
     @intercepted
     def update_where(
         self: Collection,
-        filter: Filter,
+        filter: Mapping[str, Any],
         fields: Mapping[str, Any] | Objects,
         *,
         limit: int | None = None,
@@ -148,7 +148,7 @@ class CollectionFilteredWrites(CollectionDefinition):
         documents, and seconds for a million. To avoid that, pass `batch_size`.
 
         Args:
-            filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
+            filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. `{}` matches all
                 documents.
             fields: The fields to merge, update operators or a pipeline, as for `update`.
             limit: The maximum number of documents to update. None means no limit.
@@ -179,7 +179,7 @@ class CollectionFilteredWrites(CollectionDefinition):
     @intercepted
     def delete_where(
         self: Collection,
-        filter: Filter,
+        filter: Mapping[str, Any],
         *,
         limit: int | None = None,
         batch_size: int | None = None,
@@ -191,7 +191,7 @@ class CollectionFilteredWrites(CollectionDefinition):
         Concurrent writes are handled as in `update_where`.
 
         Args:
-            filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
+            filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. `{}` matches all
                 documents.
             limit: The maximum number of documents to delete. None means no limit.
             batch_size: Delete at most this many documents at a time, as for `update_where`.
@@ -282,7 +282,7 @@ class CollectionFilteredWrites(CollectionDefinition):
 
     def _first_match(self, filter: Filter, sort: SortOrder) -> Document | None:
         """Return the document that a claim writes."""
-        return self._tentative().find_one(filter, sort)
+        return self._tentative().find_one(filter, sort=sort)
 
     def _candidate_ids(self: Collection, filter: Mapping[str, Any]) -> Iterator[str]:
         """Yield the id of every document that matches until the end, possibly with duplicates and

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 Level = Consistency | str | None
 Filter = Mapping[str, Any] | None
 Objects = Sequence[Mapping[str, Any]]
-IndexFields = str | Iterable[str | tuple[str, int]]
+IndexFields = str | Iterable[str | tuple[str, int]] | Mapping[str, int]
 
 
 class CollectionDefinition(QueryExecutor):
@@ -138,7 +138,7 @@ class CollectionDefinition(QueryExecutor):
 
         Args:
             fields: A dotted path or a list of them, such as `["state", "-priority"]`. A leading `-`
-                means descending order. Pairs such as `("priority", -1)` are also accepted.
+                means descending order. `[("priority", -1)]` and `{"priority": -1}` do so, too.
             unique: Reject two documents with equal values in these fields.
             where: A filter. Only matching documents are indexed (a partial index).
             name: The name of the index. By default it is derived from the fields.

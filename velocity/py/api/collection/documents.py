@@ -14,12 +14,11 @@ from velocity._core.errors import ConflictError, NotFoundError, SchemaError, doc
 from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.limits import LongList, checked
 from velocity.py.api.backend import Op, OpKind
-from velocity.py.api.call_forms import accepts_mapping, accepts_upsert, upsert_by_id
+from velocity.py.api.call_forms import accepts_upsert, takes_pairs, upsert_by_id
 from velocity.py.api.collection.definition import CollectionDefinition, Level, Objects
 from velocity.py.api.methods import Timeout, intercepted
 from velocity.py.language.arguments import has_operators
 from velocity.py.runtime.deferred import Deferred
-from velocity.py.values.ids import new_id
 
 if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
@@ -76,7 +75,7 @@ class CollectionDocuments(CollectionDefinition):
     def add(
         self, fields: Fields, *, ttl: TimeToLive | None = None, consistency: Level = None
     ) -> str:
-        """Insert a document under a generated id.
+        """Insert a document under a generated id, or under its `_id` if it has one.
 
         Args:
             fields: The document's fields.
@@ -84,9 +83,9 @@ class CollectionDocuments(CollectionDefinition):
             consistency: The consistency level of this write. If given, it must be the collection's.
 
         Returns:
-            The new id, a ULID. These ids sort by creation time.
+            The id. A generated one is a ULID, and those sort by creation time.
         """
-        id = new_id()
+        id, fields = bulk.with_id(fields)
         self.insert(id, fields, ttl=ttl, consistency=consistency)
         return id
 
@@ -99,7 +98,7 @@ class CollectionDocuments(CollectionDefinition):
         consistency: Level = None,
         timeout: Timeout = None,
     ) -> list[str]:
-        """Insert several documents atomically, under generated ids.
+        """Insert several documents atomically, each as `add` does.
 
         Args:
             documents: The fields of each document.
@@ -108,9 +107,9 @@ class CollectionDocuments(CollectionDefinition):
             timeout: The time limit of this call, in seconds. None means no limit.
 
         Returns:
-            The new ids, in the order of the documents, which is also their sort order.
+            The ids, in the order of the documents. Generated ids also sort in that order.
         """
-        pairs = bulk.with_new_ids(documents)
+        pairs = bulk.with_ids(documents)
         self.insert_many(pairs, ttl=ttl, consistency=consistency)
         return [id for id, _ in pairs]
 
@@ -239,7 +238,7 @@ class CollectionDocuments(CollectionDefinition):
         """
         return bool(self._write_one("delete", id, None, None, consistency))
 
-    @accepts_mapping
+    @takes_pairs
     @intercepted
     def insert_many(
         self: Collection,
@@ -263,7 +262,7 @@ class CollectionDocuments(CollectionDefinition):
         self._check_level(consistency, True)
         return bulk.write_all(self, "insert", pairs, ttl)
 
-    @accepts_mapping
+    @takes_pairs
     @intercepted
     def put_many(
         self: Collection,

@@ -10,7 +10,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
-from velocity._core.engine import QueryResult
+from velocity._core.engine import QueryResult, as_parts
 from velocity._core.errors import QueryError
 from velocity._core.limits import checked
 from velocity.py.api.collection.definition import CollectionDefinition, Filter, Level, Objects
@@ -79,11 +79,11 @@ class CollectionQueries(CollectionDefinition):
     def find(
         self,
         filter: Filter = None,
+        *,
         sort: SortOrder = None,
         limit: int | None = None,
         offset: int = 0,
         fields: Iterable[str] | None = None,
-        *,
         consistency: Level = None,
         timeout: Timeout = None,
     ) -> QueryResult:
@@ -126,8 +126,8 @@ class CollectionQueries(CollectionDefinition):
     def find_one(
         self,
         filter: Filter = None,
-        sort: SortOrder = None,
         *,
+        sort: SortOrder = None,
         fields: Iterable[str] | None = None,
         consistency: Level = None,
         timeout: Timeout = None,
@@ -146,7 +146,8 @@ class CollectionQueries(CollectionDefinition):
         Raises:
             QueryError: An argument is invalid.
         """
-        return next(iter(self.find(filter, sort, 1, 0, fields, consistency=consistency)), None)
+        found = self.find(filter, sort=sort, limit=1, fields=fields, consistency=consistency)
+        return next(iter(found), None)
 
     @intercepted
     def count(
@@ -222,11 +223,11 @@ class CollectionQueries(CollectionDefinition):
     def cursor(
         self,
         filter: Filter = None,
+        *,
         sort: SortOrder = None,
         limit: int | None = None,
         offset: int = 0,
         fields: Iterable[str] | None = None,
-        *,
         batch_size: int = BATCH_SIZE,
         consistency: Level = None,
         timeout: Timeout = None,
@@ -255,7 +256,12 @@ class CollectionQueries(CollectionDefinition):
             QueryError: An argument is invalid.
         """
         query = {"filter": filter, "sort": sort, "limit": limit, "offset": offset, "fields": fields}
-        return cursor.Cursor(self._batches(query, batch_size, consistency), timeout)
+        found: Cursor[Document] = cursor.Cursor(
+            self._batches(query, batch_size, consistency), timeout
+        )
+        if fields is not None:
+            found._convert = partial(as_parts, self.name, fields)
+        return found
 
     @intercepted
     def aggregate_cursor(
@@ -289,10 +295,10 @@ class CollectionQueries(CollectionDefinition):
     def explain(
         self: Collection,
         filter: Filter = None,
+        *,
         sort: SortOrder = None,
         limit: int | None = None,
         offset: int = 0,
-        *,
         pipeline: Objects | None = None,
         timeout: Timeout = None,
     ) -> dict[str, Any]:

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import QueryError, SchemaError
+from velocity._core.usage import reject
 from velocity.py.api.collection.definition import IndexFields
 from velocity.py.language.id_field import names_id
 
@@ -16,11 +17,11 @@ FIELDS_MAX = 32
 
 
 def parse_fields(fields: IndexFields) -> list[tuple[str, int]]:
-    """Normalize "state", ["state", "-priority"] or [("priority", -1)] to [(path, 1 or -1)]."""
+    """Normalize "state", ["-priority"], [("priority", -1)] or {"priority": -1} to such pairs."""
     if isinstance(fields, str):
         fields = [fields]
     try:
-        named = list(fields)
+        named = list(fields.items() if isinstance(fields, Mapping) else fields)
     except TypeError:
         kind = type(fields).__name__
         raise SchemaError(f"fields must be a string or a list of strings, got {kind}") from None
@@ -42,6 +43,13 @@ def parse_fields(fields: IndexFields) -> list[tuple[str, int]]:
             ) from None
         if path.partition(".")[0] == "_id":
             raise SchemaError(f"cannot index {field!r:.80}: lookups and sorts by id need no index")
+        if path.endswith("$**"):
+            remedy = "Create an index for each field that queries use"
+            reject(
+                SchemaError(
+                    f"an index field cannot be a wildcard, got {field!r:.80}", remedy=remedy
+                )
+            )
         parsed.append((path, -1 if field.startswith("-") else 1))
     if not 1 <= len(parsed) <= FIELDS_MAX:
         raise SchemaError(f"an index must have 1 to {FIELDS_MAX} fields, got {len(parsed)}")

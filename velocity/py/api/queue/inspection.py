@@ -55,7 +55,7 @@ def by_priority(jobs: Collection, filter: Mapping[str, Any]) -> Iterator[dict[st
     """Split a filter by descending priority. Within one, the indexes are ordered by due time."""
     rest = {name: value for name, value in filter.items() if name != "due"}
     for _ in range(PRIORITIES_MAX):
-        if (first := jobs.find_one(rest, ORDER, fields=["priority"])) is None:
+        if (first := jobs.find_one(rest, sort=ORDER, fields=["priority"])) is None:
             return
         yield {**filter, "priority": first["priority"]}
         rest["priority"] = {"$lt": first["priority"]}
@@ -97,5 +97,5 @@ def oldest_age(store: JobStore, topic: Mapping[str, str]) -> float:
     due = {"state": "delayed", **topic, "due": {"$lte": now}}
     ready = by_priority(jobs, {"state": "ready", **topic})
     for filter in (*(by_priority(jobs, due) if topic else [due]), *ready):
-        times += [job["due"] for job in jobs.find(filter, "due", 1, fields=["due"])]
+        times += [job["due"] for job in jobs.find(filter, sort="due", limit=1, fields=["due"])]
     return float(now - min([now, *times])) / SECOND

@@ -37,7 +37,9 @@ def topics_after(jobs: Collection, after: str) -> Iterator[str]:
 
 def _topics_in(jobs: Collection, state: str, last: str = "") -> Iterator[str]:
     while True:
-        job = jobs.find_one({"state": state, "topic": {"$gt": last}}, "topic", fields=["topic"])
+        job = jobs.find_one(
+            {"state": state, "topic": {"$gt": last}}, sort="topic", fields=["topic"]
+        )
         if job is None or not isinstance(last := job["topic"], str):
             return
         yield last
@@ -100,7 +102,7 @@ class _Reader:
         """Yield filters whose jobs an index has in the order of claims."""
         if state == "ready":  # the delayed ones first, so that a promotion hides none
             due = {"state": "delayed", "due": {"$lte": self._now}}
-            if self._jobs.find_one(due, "due", fields=["due"]) is not None:
+            if self._jobs.find_one(due, sort="due", fields=["due"]) is not None:
                 yield from self._by_topics(due)
             yield {"state": "ready", **self._topic}
         elif state in ("delayed", "held"):
@@ -121,7 +123,9 @@ class _Reader:
         for filter in self._ranges(source, start, reverse):
             # MongoDB does not merge the ranges of topics for a sort by a field with one value.
             sort = [key for key in order if isinstance(filter.get(key.lstrip("-"), {}), dict)]
-            found += self._jobs.find(filter, sort, limit - len(found), fields=self._fields)
+            found += self._jobs.find(
+                filter, sort=sort, limit=limit - len(found), fields=self._fields
+            )
             if len(found) == limit:
                 break
         return found

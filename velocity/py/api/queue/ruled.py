@@ -16,7 +16,7 @@ class RuledJobStore(JobStore):
     def _taken_before(self, request: ClaimRequest) -> Taken | None:
         """Return the jobs that are held with the token of a resent claim, or None."""
         token, order = request.token, ["-priority", "position", "sequence"]
-        if not (found := self.jobs.find({"state": "held", "token": token}, order).documents):
+        if not (found := self.jobs.find({"state": "held", "token": token}, sort=order).documents):
             return None
         stored = stored_settings(self.jobs)
         if (lease := request.lease) == UNSET:

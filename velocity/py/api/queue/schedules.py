@@ -169,7 +169,9 @@ def enqueue_due(store: JobStore) -> bool:
     A schedule that fails is postponed. It stays due only if not even that can be written.
     """
     now, has_advanced = store.time(), False
-    for found in store.jobs.find({**_SCHEDULES, "due": {"$lte": now}}, "due", STEP, fields=["due"]):
+    for found in store.jobs.find(
+        {**_SCHEDULES, "due": {"$lte": now}}, sort="due", limit=STEP, fields=["due"]
+    ):
         store.has_schedules = True
         stored = store.jobs.get(found.id)  # one at a time, because bodies may be large
         if stored is not None and stored["due"] <= now:
@@ -186,7 +188,7 @@ def follow_clock(store: JobStore, limit: int | None = None) -> None:
 
     With a `limit`, examine only that many, beginning with the one that is due last.
     """
-    found = store.jobs.find(_SCHEDULES, "-due", limit, fields=_TIME_FIELDS).documents
+    found = store.jobs.find(_SCHEDULES, sort="-due", limit=limit, fields=_TIME_FIELDS).documents
     if not found:
         return
     store.has_schedules, now = True, store.time()

@@ -175,7 +175,7 @@ class JobStore:
                 "$inc": {"attempts": 1, "claims": 1},
                 "$max": {"claimed": now},
             }
-            job = self.jobs.find_one_and_update(ready_in(topics), update, ORDER)
+            job = self.jobs.find_one_and_update(ready_in(topics), update, sort=ORDER)
             if job is None or job.expires is None or self._apply(self._without_expiry(job)):
                 return job
 
@@ -184,7 +184,9 @@ class JobStore:
 
     def _claimed_with(self, token: int, lease: int) -> list[Claimed]:
         now = self.time()
-        found = self.jobs.find({"state": "held", "token": token, "due": {"$gt": now}}, "claimed")
+        found = self.jobs.find(
+            {"state": "held", "token": token, "due": {"$gt": now}}, sort="claimed"
+        )
         return [
             Claimed.of(job)
             for job in found
@@ -204,7 +206,7 @@ class JobStore:
     def _due(self, now: int) -> list[Document]:
         """Return the next jobs that are due, without their bodies."""
         due = {**TIMED, "due": {"$lte": now}}
-        return self.jobs.find(due, "due", PROMOTIONS, fields=DUE_FIELDS).documents
+        return self.jobs.find(due, sort="due", limit=PROMOTIONS, fields=DUE_FIELDS).documents
 
     # --- events ---
 
@@ -290,7 +292,7 @@ class JobStore:
         """Return the outcome of a wait at this moment, and the next due time."""
         if self.jobs.find_one(ready_in(topics), fields=["state"]) is not None:
             return READY, math.inf
-        first = self.jobs.find_one(TIMED, "due", fields=["due"])
+        first = self.jobs.find_one(TIMED, sort="due", fields=["due"])
         due = math.inf if first is None else first["due"]
         return DUE if due <= self.time() else NOTHING, due
 

@@ -16,7 +16,7 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Callable, Mapping, Sequence, Set
-from functools import cached_property, partial
+from functools import cached_property
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -277,7 +277,10 @@ class _Find:
         collection, filter, key = source.collection, self._filter, self._page.key
         self._lookup = source.lookup(filter)
         self._horizon: bytes | None = None  # changed matches after this sort key were left out
-        find = partial(collection.find, filter)
+
+        def find(sort: Any, limit: int | None) -> Any:
+            return collection.find(filter, sort=sort, limit=limit)
+
         found, self._is_complete = source.stored.first(find, filter, self._page, self._hidden)
         self._walked = {each.id: key(each) for each in checked(found)}  # unchanged since the run
         others = [id for id in self._stamps if id not in self._walked]  # ties, if they are intact

@@ -26,7 +26,11 @@ from velocity._core.engine import (
     QueryResult,
     TransactionBase,
     WouldBlock,
+    as_parts,
     before_commit_wait,
+    check_replacement,
+    check_swap,
+    check_update,
     close_block,
     open_block,
     unshared,
@@ -41,11 +45,12 @@ from velocity._core.errors import (
 )
 from velocity._core.foreign import Fields, TimeToLive, plain
 from velocity._core.limits import Growth, LongList, Releaser, checked, checked_copy, within
+from velocity._core.usage import check_ids
 from velocity.py.api.backend import Op, OpKind
 from velocity.py.api.checks.usage import checks_arguments
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Timeout
-from velocity.py.api.writes.bulk import id_and_fields
+from velocity.py.api.writes.bulk import id_and_fields, with_id
 from velocity.py.api.writes.swap import Swap, checked_object, swap_result
 from velocity.py.language.arguments import (
     SortOrder,
@@ -242,7 +247,6 @@ class Transaction:
         document = self._document(collection, id)
         return default if document is None else _for_caller(document)
 
-    @checks_arguments
     def get_many(self, collection: str, ids: Iterable[str]) -> list[Document | None]:
         """Return the documents with these ids, in order, with None for each missing one.
 
@@ -252,6 +256,7 @@ class Transaction:
         """
         if isinstance(ids, str) or not isinstance(ids, Iterable):
             raise SchemaError(f"get_many requires an iterable of ids, got {type(ids).__name__}")
+        check_ids("get_many", ids)
         self._prefetch(collection, ids := checked_copy(ids))
         found = (self._document(collection, id) for id in checked(ids))
         return [None if each is None else _for_caller(each) for each in found]
@@ -284,21 +289,21 @@ class Transaction:
         Raises:
             DuplicateKeyError: The id already exists. This call raises it, not the commit.
         """
+        check_replacement(collection, id, fields)
         id, fields = id_and_fields(id, fields)
         if self._document(collection, id) is not None:
             raise document_exists(collection, id)
         return self._write("insert", collection, id, fields, ttl)
 
-    @checks_arguments
     def add(self, collection: str, fields: Fields, *, ttl: TimeToLive | None = None) -> str:
-        """Insert a document under a generated id, and return that id.
+        """Insert a document as `Collection.add` does, and return its id.
 
         Args:
             collection: The name of the collection.
             fields: The document's fields.
             ttl: Time to live, in seconds or as a `timedelta`. None means no expiry.
         """
-        id = new_id()
+        id, fields = with_id(fields)
         self.insert(collection, id, fields, ttl=ttl)
         return id
 
@@ -318,6 +323,7 @@ class Transaction:
             fields: The document's fields.
             ttl: Time to live, in seconds or as a `timedelta`. None means no expiry.
         """
+        check_replacement(collection, id, fields)
         id, fields = id_and_fields(id, fields)
         return self._write("put", collection, id, fields, ttl)
 
@@ -340,11 +346,11 @@ class Transaction:
         Raises:
             NotFoundError: The document does not exist. This call raises it, not the commit.
         """
+        check_replacement(collection, id, fields)
         id, fields = id_and_fields(id, fields)
         self._require_document(collection, id)
         return self._write("replace", collection, id, fields, ttl)
 
-    @checks_arguments
     def update(
         self,
         collection: str,
@@ -370,6 +376,7 @@ class Transaction:
             NotFoundError: The document does not exist, and `upsert` is False.
             QueryError: The update is invalid.
         """
+        check_update(fields, id)
         default, native_types = self._db._backend.default, self._native_types_of(collection)
         if isinstance(fields, (list, tuple)):
             changes: Any = plain(fields, default, native_types)
@@ -435,6 +442,7 @@ class Transaction:
             check_request_alone(expected_revision)
             *request, revision = vars(id).values()
             return self.compare_and_swap(collection, *request, expected_revision=revision)
+        check_swap(collection, id, expected, value, expected_version, replace, expected_revision)
         document = self._document(collection, id)
         default, native_types = self._db._backend.default, self._native_types_of(collection)
         swap = Swap(
@@ -483,11 +491,11 @@ class Transaction:
         self,
         collection: str,
         filter: Mapping[str, Any] | None = None,
+        *,
         sort: SortOrder = None,
         limit: int | None = None,
         offset: int = 0,
         fields: Iterable[str] | None = None,
-        *,
         timeout: Timeout = None,
     ) -> QueryResult:
         """Return the matching documents, including the transaction's writes so far.
@@ -505,10 +513,9 @@ class Transaction:
             fields: The fields to return, as for `Collection.find`.
             timeout: The time limit of this call, in seconds. None means no limit.
         """
-        if timeout is not None:
-            return within(timeout, self.find, collection, filter, sort, limit, offset, fields)
-        sort = effective_sort(filter, sort)
-        return self._find(collection, filter, sort, limit, offset, fields, is_page=True)
+        query = filter, effective_sort(filter, sort), limit, offset, fields
+        found = within(timeout, self._find, collection, *query, is_page=True)
+        return as_parts(collection, fields, found)
 
     def _find(
         self,
@@ -537,7 +544,10 @@ class Transaction:
             documents = [part_of(_for_caller(each), project) for each in page.select(found + own)]
             has_more = page.has_more(len(found) + len(own))
         else:
-            result = self._query(handle, lambda c: c.find(filter, sort, limit, offset, fields))
+            result = self._query(
+                handle,
+                lambda c: c.find(filter, sort=sort, limit=limit, offset=offset, fields=fields),
+            )
             documents, has_more = result.documents, result.has_more
             page = overlay.Page(sort, limit, offset)
         self._record_find(collection, filter, page, own, documents, has_more if is_page else None)
@@ -553,7 +563,7 @@ class Transaction:
         searches, written = self._searched[collection], self._buffered(collection)
 
         def find(sort: SortOrder, limit: int | None) -> QueryResult:
-            return self._query(searches.handle, lambda c: c.find(filter, sort, limit))
+            return self._query(searches.handle, lambda c: c.find(filter, sort=sort, limit=limit))
 
         read, recent = self._read, written.ids[-RECENT_WRITES:]
         spare = sum(read.get((collection, id), True) is not None for id in recent)
@@ -576,8 +586,8 @@ class Transaction:
         self,
         collection: str,
         filter: Mapping[str, Any] | None = None,
-        sort: SortOrder = None,
         *,
+        sort: SortOrder = None,
         fields: Iterable[str] | None = None,
         timeout: Timeout = None,
     ) -> Document | None:
@@ -592,7 +602,8 @@ class Transaction:
             timeout: The time limit of this call, in seconds. None means no limit.
         """
         sort = effective_sort(filter, sort)
-        return next(iter(within(timeout, self._find, collection, filter, sort, 1, 0, fields)), None)
+        found = within(timeout, self._find, collection, filter, sort, 1, 0, fields)
+        return as_parts(collection, fields, next(iter(found), None))
 
     @checks_arguments
     def count(

@@ -24,14 +24,16 @@ from velocity._core.document import Document
 from velocity._core.engine import (
     CASResult,
     WouldBlock,
+    check_filtered_write,
     check_write,
 )
 from velocity._core.errors import NOTHING_CHANGED, NotFoundError, SchemaError
 from velocity._core.foreign import TimeToLive
 from velocity._core.limits import within
 from velocity._core.reprs import lazy_repr
-from velocity._core.usage import check_update, check_upsert, warn_application
-from velocity.py.api.checks.usage import argument_checks, checks_arguments, checks_position
+from velocity._core.usage import warn_application
+from velocity.py.api.checks.arguments import takes_keywords
+from velocity.py.api.checks.usage import argument_checks
 from velocity.py.api.collection import (
     REQUIRED,
     Collection,
@@ -246,7 +248,7 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         self._sampler.expire()
         return count
 
-    @checks_arguments
+    @takes_keywords
     def create_index(
         self,
         fields: IndexFields,
@@ -264,6 +266,8 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
     def _index_fields(self, fields: Any) -> Any:
         if isinstance(fields, str):
             return stored_projection(self._scope, [fields])[0]
+        if isinstance(fields, Mapping):
+            return {self._index_fields(path): each for path, each in fields.items()}
         is_list = isinstance(fields, Iterable)  # or a pair of a path and a direction
         return tuple(map(self._index_fields, fields)) if is_list else fields
 
@@ -328,13 +332,12 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
             id, value = each if is_pair else (each, None)
             yield self._pair(id, value, overwrites)
 
-    @checks_arguments
     def delete_many(
         self, ids: Iterable[Id], *, consistency: Level = None, timeout: Timeout = None
     ) -> int:
         """Delete several documents atomically. See `Collection.delete_many`."""
         options = {"consistency": consistency, "timeout": timeout}
-        return self._call("delete_many", int, self._keys(ids), **options)
+        return self._call("delete_many", int, self._keys("delete_many", ids), **options)
 
     # --- the mapping protocol ---
 
@@ -415,15 +418,15 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
 
     # --- queries ---
 
-    @checks_arguments
+    @takes_keywords
     def cursor(
         self,
         filter: Filter = None,
+        *,
         sort: SortOrder = None,
         limit: int | None = None,
         offset: int = 0,
         fields: Iterable[str] | None = None,
-        *,
         batch_size: int = BATCH_SIZE,
         consistency: Level = None,
         timeout: Timeout = None,
@@ -432,7 +435,9 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         options: Any = {"batch_size": batch_size, "consistency": consistency, "timeout": timeout}
         filter, sort = self._query(filter, sort)
         fields, convert = self._projection(fields)
-        cursor: Cursor[Any] = self.untyped.cursor(filter, sort, limit, offset, fields, **options)
+        cursor: Cursor[Any] = self.untyped.cursor(
+            filter, sort=sort, limit=limit, offset=offset, fields=fields, **options
+        )
         cursor._convert = convert
         return cursor
 
@@ -471,19 +476,23 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         options: Any = {"batch_size": batch_size, "consistency": consistency, "timeout": timeout}
         return self.untyped.aggregate_cursor(self._pipeline(pipeline), **options)
 
+    @takes_keywords
     def explain(
         self,
         filter: Filter = None,
+        *,
         sort: SortOrder = None,
         limit: int | None = None,
         offset: int = 0,
-        *,
         pipeline: Objects | None = None,
         timeout: Timeout = None,
     ) -> dict[str, Any]:
         """Run a query and report its plan. See `Collection.explain`."""
         options = {"pipeline": self._pipeline(pipeline), "timeout": timeout}
-        return self._call("explain", _same, *self._query(filter, sort), limit, offset, **options)
+        filter, sort = self._query(filter, sort)
+        return self._call(
+            "explain", _same, filter, sort=sort, limit=limit, offset=offset, **options
+        )
 
     def search(
         self,
@@ -564,15 +573,15 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         new = new_document(seed, change, self._binding.new_id)
         return Document(new.id, self._completed(new))
 
-    @checks_position
+    @takes_keywords
     def find_one_and_update(
         self,
-        filter: Filter,
+        filter: Mapping[str, Any],
         update: Update,
+        *,
         sort: SortOrder = None,
         upsert: bool = False,
         return_new: bool = True,
-        *,
         exclude_unset: bool | None = None,
         fields: Iterable[str] | None = None,
         ttl: TimeToLive | None = None,
@@ -588,11 +597,9 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
             SchemaError: The new document, or the one to return, is not valid for the type. Nothing
                 was changed.
         """
-        check_update(update)
-        if upsert is not False:
-            check_upsert(upsert)
         matching, order = self._query(filter, sort, writes=True)
         changes = self._update(update, None, exclude_unset)
+        check_filtered_write(matching, changes)
         is_harmless = self._is_harmless(changes)
         is_simple = return_new and fields is None and not upsert and array_filters is None
         if is_harmless and is_simple and ttl is None and consistency is None and timeout is None:
@@ -619,12 +626,12 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         found = self._atomic("find_one_and_update", run, consistency, timeout)
         return None if found is None else convert(found)
 
-    @checks_arguments
+    @takes_keywords
     def find_one_and_delete(
         self,
-        filter: Filter,
-        sort: SortOrder = None,
+        filter: Mapping[str, Any],
         *,
+        sort: SortOrder = None,
         fields: Iterable[str] | None = None,
         consistency: Level = None,
         timeout: Timeout = None,
@@ -640,7 +647,7 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
 
     def update_where(
         self,
-        filter: Filter,
+        filter: Mapping[str, Any],
         fields: Update,
         *,
         exclude_unset: bool | None = None,
@@ -685,12 +692,12 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
                 return write(matching)
             return update_or_insert(of, matching, compiled, write)
 
-        check_update(update)
+        check_filtered_write(matching, update)
         return self._steps(lambda: self._atomic("update_where", run, consistency, timeout))
 
     def delete_where(
         self,
-        filter: Filter,
+        filter: Mapping[str, Any],
         *,
         limit: int | None = None,
         batch_size: int | None = None,

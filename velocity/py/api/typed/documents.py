@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, overload
 from uuid import UUID
 
 from velocity._core.document import Document
-from velocity._core.engine import CASResult, doubtful_operands
+from velocity._core.engine import CASResult, check_filtered_write, check_update, doubtful_operands
 from velocity._core.errors import (
     DuplicateKeyError,
     NotFoundError,
@@ -21,12 +21,12 @@ from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.usage import (
     PymongoRemedies,
     check_empty_id,
+    check_ids,
     check_same_id,
-    check_update,
 )
+from velocity.py.api.checks.arguments import takes_keywords
 from velocity.py.api.checks.operand_checks import open_checks
 from velocity.py.api.checks.sampling import BoundModel, Check, identity_of, sampler_of
-from velocity.py.api.checks.usage import checks_arguments
 from velocity.py.api.collection import Collection, Filter, Level, Objects
 from velocity.py.api.methods import Timeout
 from velocity.py.api.typed import origins
@@ -120,11 +120,10 @@ class TypedDocuments[T](PymongoRemedies):
     def _optional(self, document: Document | None, default: Any = None) -> Any:
         return default if document is None else self._convert(document)
 
-    def _keys(self, ids: Iterable[Id]) -> Any:
-        if isinstance(ids, str) or not isinstance(ids, Iterable):
+    def _keys(self, method: str, ids: Iterable[Id]) -> Any:
+        if self._binding.id is None or isinstance(ids, str) or not isinstance(ids, Iterable):
             return ids
-        if self._binding.id is None:
-            return list(ids) if isinstance(ids, Mapping) else ids  # which has had its warning
+        check_ids(method, ids)
         return [self._binding.key(id) for id in ids]
 
     def _pair(self, id: Any, value: T | None, overwrites: bool = True) -> tuple[str, Any]:
@@ -167,6 +166,8 @@ class TypedDocuments[T](PymongoRemedies):
         )
 
     def _filter(self, filter: Filter, writes: bool = False) -> Any:
+        if writes:
+            check_filtered_write(filter)
         stored = self._translations.filter(filter)
         if type(stored) is dict and not self._checks.settled.issuperset(stored):
             if checks := self._checks.of_filter(stored, writes):
@@ -212,13 +213,12 @@ class TypedDocuments[T](PymongoRemedies):
         convert = self._optional if default is None else partial(self._optional, default=default)
         return self._call("get", convert, self._binding.key(id), consistency=consistency)
 
-    @checks_arguments
     def get_many(self, ids: Iterable[Id], *, consistency: Level = None) -> list[T | None]:
         """Return the instances with these ids, None for missing ones. See `Collection.get_many`."""
         return self._call(
             "get_many",
             lambda found: list(map(self._optional, found)),
-            self._keys(ids),
+            self._keys("get_many", ids),
             consistency=consistency,
         )
 
@@ -313,7 +313,7 @@ class TypedDocuments[T](PymongoRemedies):
         options = {"ttl": ttl, "consistency": consistency}
         if (is_direct := self._is_harmless(update)) and not upsert:
             return self._call("update", int, key, update, array_filters=filters, **options)
-        check_update(update)
+        check_update(update, key)
         write: Callable[..., int] = self._method("update")
         if not is_direct:
             write = partial(self._update_validated, self._validator(fields))
@@ -424,15 +424,15 @@ class TypedDocuments[T](PymongoRemedies):
         bounds = prefix, start, end
         return self._call("scan", convert, *bounds, reverse, limit, consistency=consistency)
 
-    @checks_arguments
+    @takes_keywords
     def find(
         self,
         filter: Filter = None,
+        *,
         sort: SortOrder = None,
         limit: int | None = None,
         offset: int = 0,
         fields: Iterable[str] | None = None,
-        *,
         consistency: Level = None,
         timeout: Timeout = None,
     ) -> TypedResult[T]:
@@ -441,23 +441,25 @@ class TypedDocuments[T](PymongoRemedies):
         A field that `fields` omits needs a default value in the type.
         """
         fields, convert = self._projection(fields)
+        matching, order = self._query(filter, sort)
         return self._call(
             "find",
             partial(TypedResult._of, convert=convert),
-            *self._query(filter, sort),
-            limit,
-            offset,
-            fields,
+            matching,
+            sort=order,
+            limit=limit,
+            offset=offset,
+            fields=fields,
             consistency=consistency,
             timeout=timeout,
         )
 
-    @checks_arguments
+    @takes_keywords
     def find_one(
         self,
         filter: Filter = None,
-        sort: SortOrder = None,
         *,
+        sort: SortOrder = None,
         fields: Iterable[str] | None = None,
         consistency: Level = None,
         timeout: Timeout = None,
@@ -465,10 +467,12 @@ class TypedDocuments[T](PymongoRemedies):
         """Return the first matching instance, or None. See `Collection.find_one`."""
         fields, convert = self._projection(fields)
         options = {"fields": fields, "consistency": consistency, "timeout": timeout}
+        matching, order = self._query(filter, sort)
         return self._call(
             "find_one",
             lambda document: None if document is None else convert(document),
-            *self._query(filter, sort),
+            matching,
+            sort=order,
             **options,
         )
 

@@ -15,6 +15,7 @@ from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.limits import checked
 from velocity.py.api.backend import Op, OpKind
 from velocity.py.api.writes.outcomes import finishing
+from velocity.py.language.id_field import ID
 from velocity.py.values.ids import new_id
 
 if TYPE_CHECKING:
@@ -62,14 +63,22 @@ def write_all(
         raise
 
 
-def with_new_ids(documents: Iterable[Fields]) -> list[tuple[str, Fields]]:
+def with_id(fields: Fields) -> tuple[str, Fields]:
+    """Return the id and the fields that `add` inserts."""
+    if (type(fields) is dict or isinstance(fields, Mapping)) and ID in fields:
+        others = dict(fields)
+        return others.pop(ID), others
+    return new_id(), fields
+
+
+def with_ids(documents: Iterable[Fields]) -> list[tuple[str, Fields]]:
     """Return the pairs that `add_many` inserts."""
     if isinstance(documents, Mapping):
         raise SchemaError(
             "add_many requires an iterable of documents, got a mapping. Use add() for one "
             "document, or insert_many() for documents with ids"
         )
-    return [(new_id(), fields) for fields in checked(each(documents, "add", "documents"))]
+    return list(map(with_id, checked(each(documents, "add", "documents"))))
 
 
 def delete_all(collection: Collection, ids: list[str], chunk: int = DELETE_CHUNK) -> None:

@@ -104,7 +104,9 @@ class Claims:
         limit = min(int(self._window * (in_flight + 1)), MATCHES_MAX)
         began = time.thread_time()
         matches: list[Document] = self._proposer.node.replica.reading(
-            lambda db: handle_of(db, *named(collection)).find(filter, sort, limit).documents
+            lambda db: (
+                handle_of(db, *named(collection)).find(filter, sort=sort, limit=limit).documents
+            )
         )
         seconds, order = time.thread_time() - began, sort_of(sort)
         is_exhaustive = bool(order) or len(matches) < limit

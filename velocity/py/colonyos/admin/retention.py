@@ -151,7 +151,9 @@ class _Expired:
             return True
         recent = [{"state": {"$lte": RUNNING}}, {"endtime": {"$gt": self._until}}]
         members = {"processgraphid": id, "$or": recent}
-        return self._is_over(graph) and self._data.processes.find_one(members, "sequence") is None
+        return (
+            self._is_over(graph) and self._data.processes.find_one(members, sort="sequence") is None
+        )
 
 
 def _groups(
@@ -160,7 +162,9 @@ def _groups(
     """Yield the filter with each value of the next field of its index, reading one entry each."""
     order = order or list(index_order(collection.name, filter))
     name, above = order[0], {"$gte": ""}
-    while found := collection.find({**filter, name: above}, order, 1, fields=[name]).documents:
+    while found := collection.find(
+        {**filter, name: above}, sort=order, limit=1, fields=[name]
+    ).documents:
         yield {**filter, name: found[0][name]}
         above = {"$gt": found[0][name]}
 

@@ -61,7 +61,7 @@ class GeneratorRuns(Store):
             packed = GeneratorArg.create(generator_id, found["colonyname"], arg)
             fields = arg_fields(data, packed)
             # The numbers of different nodes are not ordered, but the queue must be.
-            last = data.generatorargs.find_one({"generatorid": generator_id}, "-sequence")
+            last = data.generatorargs.find_one({"generatorid": generator_id}, sort="-sequence")
             if last is not None:
                 fields["sequence"] = max(fields["sequence"], last["sequence"] + 1)
             step.insert("generatorargs", packed.id, fields)

@@ -172,7 +172,7 @@ class Logs(Store):
         wanted: dict[str, Any] = {"colonyname": colony_name, "added": {"$gte": ago(days=days)}}
         if text:
             wanted["message"] = {"$regex": re.escape(text)}
-        oldest = data.logs.find(wanted, ["added", "sequence"], most)
+        oldest = data.logs.find(wanted, sort=["added", "sequence"], limit=most)
         return [_log(each) for each in in_insertion_order(oldest)]
 
     def count_logs(self, colony_name: str) -> int:

@@ -186,7 +186,7 @@ def _newest_files(data: Data, step: Step, colony_name: str, label: str) -> list[
     if data.db.capabilities.change_count:
         found = _revisions_so_far(data, step, wanted)
     else:  # the commit validates the query
-        found = step.find("files", wanted, _BY_REVISION).documents
+        found = step.find("files", wanted, sort=_BY_REVISION).documents
     newest = {
         (each["label"], each["name"]): each.id
         for each in found

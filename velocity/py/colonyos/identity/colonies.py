@@ -53,7 +53,7 @@ class Colonies(Store):
         """
         data = self._data
         check_text(id, "id")
-        found = data.colonies.find_one({"colonyid": id}, "sequence")
+        found = data.colonies.find_one({"colonyid": id}, sort="sequence")
         return None if found is None else _colony(found)
 
     def get_colony_by_name(self, name: str) -> Colony | None:

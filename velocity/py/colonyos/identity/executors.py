@@ -102,7 +102,9 @@ class Executors(Store):
     def get_executors(self) -> list[Executor]:
         """Return the executors of all colonies, except `UNREGISTERED` ones."""
         data = self._data
-        return [executor_of(data, each) for each in data.executors.find(REGISTERED, "sequence")]
+        return [
+            executor_of(data, each) for each in data.executors.find(REGISTERED, sort="sequence")
+        ]
 
     def get_executor_by_id(
         self, executor_id: str, *, colony_name: str | None = None
@@ -120,9 +122,9 @@ class Executors(Store):
         if colony_name is not None:
             check_text(colony_name, "colony_name")
             wanted["colonyname"] = colony_name
-        found = data.executors.find_one(wanted, "sequence")
+        found = data.executors.find_one(wanted, sort="sequence")
         if colony_name is not None and found is not None and found["state"] == UNREGISTERED:
-            found = data.executors.find_one({**wanted, **REGISTERED}, "sequence") or found
+            found = data.executors.find_one({**wanted, **REGISTERED}, sort="sequence") or found
         return None if found is None else executor_of(data, found)
 
     def get_executors_by_colony_name(self, colony_name: str) -> list[Executor]:
@@ -133,7 +135,7 @@ class Executors(Store):
         """
         data = self._data
         check_text(colony_name, "colony_name")
-        found = data.executors.find({"colonyname": colony_name}, "sequence")
+        found = data.executors.find({"colonyname": colony_name}, sort="sequence")
         return [executor_of(data, each) for each in found]
 
     def get_executor_by_name(self, colony_name: str, executor_name: str) -> Executor | None:
@@ -156,7 +158,7 @@ class Executors(Store):
         """
         data = self._data
         check_text(blueprint_id, "blueprint_id")
-        found = data.executors.find({"blueprintid": blueprint_id}, "sequence")
+        found = data.executors.find({"blueprintid": blueprint_id}, sort="sequence")
         return [executor_of(data, each) for each in found]
 
     def approve_executor(self, executor: Executor) -> None:

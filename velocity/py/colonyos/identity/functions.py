@@ -85,7 +85,7 @@ class Functions(Store):
         """
         data = self._data
         check_text(colony_name, "colony_name")
-        found = data.functions.find({"colonyname": colony_name}, "sequence")
+        found = data.functions.find({"colonyname": colony_name}, sort="sequence")
         return [_function(each) for each in found]
 
     def get_functions_by_executor_name(
@@ -113,7 +113,7 @@ class Functions(Store):
         for name in checked(executor_names, list, "executor_names"):
             check_text(name, "executor_name")
         wanted = {"colonyname": colony_name, "executorname": {"$in": executor_names}}
-        return [_function(each) for each in data.functions.find(wanted, "sequence")]
+        return [_function(each) for each in data.functions.find(wanted, sort="sequence")]
 
     def get_functions_by_executor_and_name(
         self, colony_name: str, executor_name: str, name: str
@@ -126,7 +126,7 @@ class Functions(Store):
             name: The function's name.
         """
         wanted = self._named(colony_name, executor_name, name)
-        found = self._data.functions.find_one(wanted, "sequence")
+        found = self._data.functions.find_one(wanted, sort="sequence")
         return None if found is None else _function(found)
 
     def count_functions_by_colony_name(self, colony_name: str) -> int:

@@ -106,7 +106,7 @@ class Liveness(Store):
                 removed.state = UNREGISTERED
                 yield removed
 
-        return data.executors.find(silent, "sequence").documents, handle
+        return data.executors.find(silent, sort="sequence").documents, handle
 
 
 def write_callers(store: Liveness, polling: set[tuple[str, str]], callers: Iterable[str]) -> None:

@@ -52,7 +52,7 @@ class Locations(Store):
         """
         data = self._data
         check_text(colony_name, "colony_name")
-        found = data.locations.find({"colonyname": colony_name}, "sequence")
+        found = data.locations.find({"colonyname": colony_name}, sort="sequence")
         return [_location(each) for each in found]
 
     def get_location_by_id(self, location_id: str) -> Location | None:
@@ -63,7 +63,7 @@ class Locations(Store):
         """
         data = self._data
         check_text(location_id, "location_id")
-        found = data.locations.find_one({"locationid": location_id}, "sequence")
+        found = data.locations.find_one({"locationid": location_id}, sort="sequence")
         return None if found is None else _location(found)
 
     def get_location_by_name(self, colony_name: str, name: str) -> Location | None:

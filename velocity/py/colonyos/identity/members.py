@@ -17,11 +17,12 @@ def find_member(store: Store, colony_name: str, id: str) -> Member | None:
     """Return the member with this id. An approved executor precedes a user, who precedes others."""
     data = store._data
     executor = data.executors.find_one(
-        {"executorid": id, "colonyname": colony_name, "state": {"$ne": UNREGISTERED}}, "sequence"
+        {"executorid": id, "colonyname": colony_name, "state": {"$ne": UNREGISTERED}},
+        sort="sequence",
     )
     if executor is not None and executor["state"] == APPROVED:
         return Member(executor["executorname"], True, True, executor.id)
-    user = data.users.find_one({"userid": id, "colonyname": colony_name}, "sequence")
+    user = data.users.find_one({"userid": id, "colonyname": colony_name}, sort="sequence")
     if user is not None:
         return Member(user["name"], False, True, user.id)
     return None if executor is None else Member(executor["executorname"], True, False, executor.id)

@@ -74,7 +74,9 @@ class Users(Store):
         """
         data = self._data
         check_text(colony_name, "colony_name")
-        return [_user(each) for each in data.users.find({"colonyname": colony_name}, "sequence")]
+        return [
+            _user(each) for each in data.users.find({"colonyname": colony_name}, sort="sequence")
+        ]
 
     def get_user_by_id(self, colony_name: str, user_id: str) -> User | None:
         """Return the colony's oldest user with this id, or None.
@@ -85,7 +87,7 @@ class Users(Store):
         """
         data = self._data
         check_texts(colony_name=colony_name, user_id=user_id)
-        found = data.users.find_one({"userid": user_id, "colonyname": colony_name}, "sequence")
+        found = data.users.find_one({"userid": user_id, "colonyname": colony_name}, sort="sequence")
         return None if found is None else _user(found)
 
     def get_user_by_name(self, colony_name: str, name: str) -> User | None:

@@ -144,7 +144,7 @@ class Attributes(Store):
         check_texts(target_id=target_id, key=key)
         checked_int(attribute_type, "attribute_type")
         wanted = {"targetid": target_id, "key": key, "attributetype": attribute_type}
-        found = data.attributes.find_one(wanted, "sequence")
+        found = data.attributes.find_one(wanted, sort="sequence")
         if found is None:
             raise NotFoundError(
                 f"process {target_id!r} has no attribute {key!r} of type {attribute_type}"
@@ -358,9 +358,9 @@ def attributes_of(data: Data, target_id: str, process: Document | None) -> list[
     if not len(data.possible_attributes):
         return []
     wanted = {"targetid": target_id}
-    found = data.attributes.find(wanted, "sequence", _FEW)
+    found = data.attributes.find(wanted, sort="sequence", limit=_FEW)
     if found.has_more:
-        found = data.attributes.find(wanted, "sequence")
+        found = data.attributes.find(wanted, sort="sequence")
     return [_attribute(each, process) for each in found]
 
 
@@ -393,7 +393,7 @@ def _processes(data: Data, attributes: Iterable[Document]) -> list[Document | No
 
 
 def _found(data: Data, filter: Mapping[str, Any]) -> list[Attribute]:
-    return _with_states(data, data.attributes.find(filter, "sequence").documents)
+    return _with_states(data, data.attributes.find(filter, sort="sequence").documents)
 
 
 def _with_states(data: Data, found: list[Document]) -> list[Attribute]:

@@ -102,10 +102,10 @@ class Backlog:
         before_commit_wait()
         order = {"$gt": self._horizon}
         waiting: dict[str, Any] = {**self._queue, "state": WAITING, "order": order}
-        last = self._processes.find(waiting, "order", 1, PAGE - 1).documents
+        last = self._processes.find(waiting, sort="order", limit=1, offset=PAGE - 1).documents
         horizon = last[0]["order"] if last else inf
         page = {**waiting, **CLAIMABLE, "order": {**order, "$lte": horizon}}
-        found = self._processes.find(page, "order", fields=_FIELDS).documents
+        found = self._processes.find(page, sort="order", fields=_FIELDS).documents
         free = not_held(self._data, found, self.holds)
         self._omitted += len(found) - len(free)
         for process in free:

@@ -44,11 +44,11 @@ class QueryClaim:
         attempts = Attempts("the assignment")
         while attempts.begin():
             if self._only is not None:
-                first = self._collection.find_one(self._filter, self._sort)
+                first = self._collection.find_one(self._filter, sort=self._sort)
                 if first is None:
                     return None
                 if any(first.get(name) != value for name, value in self._only.items()):
                     return False
-            taken = self._collection.find_one_and_update(wanted, update, self._sort)
+            taken = self._collection.find_one_and_update(wanted, update, sort=self._sort)
             if taken is not None or self._only is None:
                 return taken

@@ -173,7 +173,7 @@ class ProcessFinders(Store):
     def find_all_running_processes(self) -> list[Process]:
         """Return the `RUNNING` processes of all colonies, earliest start first."""
         data = self._data
-        return processes_of(data, data.processes.find({"state": RUNNING}, FIRST))
+        return processes_of(data, data.processes.find({"state": RUNNING}, sort=FIRST))
 
     def find_all_waiting_processes(self) -> list[Process]:
         """Return the first 1,000 `WAITING` processes of all colonies, in queue order."""
@@ -228,7 +228,9 @@ def _find_in_state(
 
 def _oldest(data: Data, filter: dict[str, Any], count: int | None) -> list[Process]:
     limit = None if count is None else checked_limit(count)
-    return processes_of(data, data.processes.find(filter, ["submissiontime", "sequence"], limit))
+    return processes_of(
+        data, data.processes.find(filter, sort=["submissiontime", "sequence"], limit=limit)
+    )
 
 
 def _since(seconds: int, state: int) -> dict[str, Any]:
@@ -246,10 +248,10 @@ def _merged(
     type). There are few such values, so each is queried and the results are merged.
     """
     if not group_by:
-        return data.processes.find(filter, order, limit).documents
+        return data.processes.find(filter, sort=order, limit=limit).documents
     field, found, remaining = group_by[0], [], filter
     while True:
-        next = data.processes.find_one(remaining, field)
+        next = data.processes.find_one(remaining, sort=field)
         if next is None:
             break
         value = next[field]

@@ -19,7 +19,7 @@ def first_not_held(data: Data, where: Mapping[str, Any], holds: Sequence[Hold]) 
     if filters := _filters(holds, "processes"):
         where = {**where, "$nor": filters}
     if not _filters(holds, "processgraphs"):
-        return data.processes.find_one(where, QUEUE_ORDER)
+        return data.processes.find_one(where, sort=QUEUE_ORDER)
     for page in pages(data.processes, where, QUEUE_ORDER, ["processgraphid"]):
         for each in not_held(data, page, holds):
             if process := data.processes.find_one({**where, "_id": each.id}):

@@ -276,7 +276,7 @@ def _candidates(data: Data, where: Mapping[str, Any], count: int) -> list[Proces
     limit = checked_limit(count)
     if not limit:
         return []
-    return processes_of(data, data.processes.find(where, QUEUE_ORDER, limit))
+    return processes_of(data, data.processes.find(where, sort=QUEUE_ORDER, limit=limit))
 
 
 def _insert_with_attributes(data: Data, new: NewProcess) -> None:

@@ -65,7 +65,7 @@ class Search:
             yield self.filter
             return
         # On a node, this read also brings the change stream up to date.
-        head = self._processes.find_one(self._any_size, QUEUE_ORDER)
+        head = self._processes.find_one(self._any_size, sort=QUEUE_ORDER)
         if head is None:
             return
         backlog = self._backlogs.get((self._queue, self._holds))
@@ -79,7 +79,7 @@ class Search:
             yield self.filter
 
     def _is_blocked(self) -> bool:
-        front = self._processes.find(self._any_size, QUEUE_ORDER, PASSED_MAX).documents
+        front = self._processes.find(self._any_size, sort=QUEUE_ORDER, limit=PASSED_MAX).documents
         return len(front) == PASSED_MAX and not self._may_take_any(front)
 
     def _may_take_any(self, processes: list[Document]) -> bool:

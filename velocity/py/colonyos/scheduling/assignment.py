@@ -221,7 +221,7 @@ def _executor(data: Data, colony_name: str, executor_id: str, approved: bool) ->
     """Return the executor if it may be assigned processes."""
     if approved:
         wanted = {"executorid": executor_id, "colonyname": colony_name, "state": APPROVED}
-        executor = data.executors.find_one(wanted, "sequence")
+        executor = data.executors.find_one(wanted, sort="sequence")
     else:
         executor = _registered(data, colony_name, executor_id)
     if executor is None or executor["state"] == REJECTED:
@@ -235,11 +235,11 @@ def _registered(data: Data, colony_name: str, executor_id: str) -> Document:
     """Return the colony's executor with this id or else this name, unless it is UNREGISTERED."""
     for name in ("executorid", "executorname"):
         wanted = {name: executor_id, "colonyname": colony_name}
-        executor = data.executors.find_one(wanted, "sequence")
+        executor = data.executors.find_one(wanted, sort="sequence")
         if executor is not None and executor["state"] == UNREGISTERED:
             # A newer executor may have the same id.
             registered = {**wanted, "state": {"$ne": UNREGISTERED}}
-            executor = data.executors.find_one(registered, "sequence")
+            executor = data.executors.find_one(registered, sort="sequence")
         if executor is not None:
             return executor
     raise NotFoundError(f"executor {executor_id!r} is not registered in colony {colony_name!r}")

@@ -46,7 +46,7 @@ class Choice:
 def _any_equal(data: Data, where: dict[str, Any], first: Document) -> Document:
     equals = {**where, "prioritytime": first["prioritytime"]}
     offset = os.urandom(1)[0] % SPREAD  # differs between forked workers, whatever the seed
-    found = data.processes.find(equals, QUEUE_ORDER, 1, offset)
+    found = data.processes.find(equals, sort=QUEUE_ORDER, limit=1, offset=offset)
     if not found.documents and found.total > 1:
-        found = data.processes.find(equals, QUEUE_ORDER, 1, offset % found.total)
+        found = data.processes.find(equals, sort=QUEUE_ORDER, limit=1, offset=offset % found.total)
     return next((it for it in found if it["processgraphid"] == first["processgraphid"]), first)

@@ -89,7 +89,7 @@ def _oldest_of_each_time(data: Data) -> Iterator[tuple[int, datetime]]:
     for _ in range(TIMES_ASKED):
         # The index scan starts at the first bound in the filter, so the higher one comes first.
         more = {"$and": [{"maxexectime": {"$gt": longest}}], **RUNS_FOR_A_TIME}
-        oldest = data.processes.find_one(more, ["maxexectime", "starttime"])
+        oldest = data.processes.find_one(more, sort=["maxexectime", "starttime"])
         if oldest is None:
             return
         longest = oldest["maxexectime"]

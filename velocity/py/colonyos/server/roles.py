@@ -73,9 +73,9 @@ class Roles:
         if owner is not None and owner["value"] == caller:
             return ""
         records = (
-            view(data.executors).find_one({"executorid": caller, **REGISTERED}, "sequence"),
-            view(data.users).find_one({"userid": caller}, "sequence"),
-            view(data.colonies).find_one({"colonyid": caller}, "sequence"),
+            view(data.executors).find_one({"executorid": caller, **REGISTERED}, sort="sequence"),
+            view(data.users).find_one({"userid": caller}, sort="sequence"),
+            view(data.colonies).find_one({"colonyid": caller}, sort="sequence"),
         )
         first = min(filter(None, records), key=itemgetter("sequence"), default=None)
         return None if first is None else str(first.get("colonyname", first.get("name")))

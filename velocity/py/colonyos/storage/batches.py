@@ -29,7 +29,7 @@ def pages(
     ranges = [(filter, 0)]  # a stack of filters, each with the number of keys that it fixes
     while ranges:
         where, fixed = ranges.pop()
-        found = collection.find(where, list(keys[fixed:]), size, fields=projection)
+        found = collection.find(where, sort=list(keys[fixed:]), limit=size, fields=projection)
         if found.has_more:
             last = {name: _key(found.documents[-1], name) for name in keys}
             for at, name in enumerate(keys[fixed:], fixed):

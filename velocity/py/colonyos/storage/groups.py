@@ -34,7 +34,7 @@ def last_of_groups(
         if len(page) == PAGE:
             last = page[-1][field]
             del found[last]
-            if highest := collection.find_one({**wanted, field: last}, f"-{order}"):
+            if highest := collection.find_one({**wanted, field: last}, sort=f"-{order}"):
                 found[last] = highest
     return found
 
@@ -49,7 +49,7 @@ def _pages(
     field, remaining = sort[0], wanted
     end = {key: value for key, value in wanted.get(field, {}).items() if key != "$gte"}
     while True:
-        page = collection.find(remaining, sort, PAGE).documents
+        page = collection.find(remaining, sort=sort, limit=PAGE).documents
         yield page
         if len(page) < PAGE:
             return

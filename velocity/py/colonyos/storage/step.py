@@ -70,12 +70,14 @@ class Step(Transaction):
         The result is at least as recent as the step's other reads.
         """
         handle = self._db.collection(collection)
-        return handle.find_one(filter, sort, fields=fields, consistency=self._peek_level)
+        return handle.find_one(filter, sort=sort, fields=fields, consistency=self._peek_level)
 
     def has_more(self, collection: str, filter: Mapping[str, Any], sort: str, than: int) -> bool:
         """Like `peek`, but return whether there are more matches than this, which it skips."""
         handle = self._db.collection(collection)
-        return bool(handle.find(filter, sort, 1, than, [], consistency=self._peek_level).documents)
+        level = self._peek_level
+        found = handle.find(filter, sort=sort, limit=1, offset=than, fields=[], consistency=level)
+        return bool(found.documents)
 
     def peek_many(self, collection: str, ids: list[str], fields: list[str]) -> list[Document]:
         """Like `peek`, for those of the ids that exist, in their order."""

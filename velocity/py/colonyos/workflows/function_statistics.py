@@ -25,7 +25,7 @@ def count_call(data: Data, step: Step, process: Document, moment: datetime) -> N
         return
     colony = process["colonyname"]
     holder = {"executorid": process["assignedexecutorid"], "colonyname": colony}
-    executor = data.executors.find_one(holder, "sequence")
+    executor = data.executors.find_one(holder, sort="sequence")
     if executor is None:
         return
     offered = {

@@ -42,7 +42,9 @@ class GraphDrawings(Store):
         if document is None:
             return None
         graph = graph_of(document)
-        found = data.processes.find({"processgraphid": process_graph_id}, "sequence", fields=DRAWN)
+        found = data.processes.find(
+            {"processgraphid": process_graph_id}, sort="sequence", fields=DRAWN
+        )
         members = {each.id: stored_process(each) for each in found}
         graph.processids = list(members)
         graph.nodes = _nodes(members)

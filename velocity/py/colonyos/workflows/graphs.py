@@ -147,7 +147,7 @@ class ProcessGraphs(Store):
         """
         data = self._data
         check_text(colony_name, "colony_name")
-        found = data.processgraphs.find({"colonyname": colony_name}, "sequence")
+        found = data.processgraphs.find({"colonyname": colony_name}, sort="sequence")
         return [graph_of(each) for each in found]
 
     def find_process_graphs_by_colony_name(
@@ -167,7 +167,7 @@ class ProcessGraphs(Store):
             "colonyname": colony_name,
             "submissiontime": {"$gte": after(now(), -checked(seconds, int, "seconds"))},
         }
-        found = data.processgraphs.find(wanted, ["submissiontime", "sequence"])
+        found = data.processgraphs.find(wanted, sort=["submissiontime", "sequence"])
         return [graph_of(each) for each in found]
 
     def find_all_waiting_process_graphs(self) -> list[ProcessGraph]:
@@ -261,11 +261,13 @@ def _graphs(data: Data, colony_name: str, state: int, count: int) -> list[Proces
     if not most:
         return []
     wanted = {"state": state, "colonyname": colony_name}
-    return [graph_of(each) for each in data.processgraphs.find(wanted, NEWEST_FIRST, most)]
+    return [
+        graph_of(each) for each in data.processgraphs.find(wanted, sort=NEWEST_FIRST, limit=most)
+    ]
 
 
 def _graphs_of_all(data: Data, state: int) -> list[ProcessGraph]:
-    return [graph_of(each) for each in data.processgraphs.find({"state": state}, NEWEST_FIRST)]
+    return [graph_of(each) for each in data.processgraphs.find({"state": state}, sort=NEWEST_FIRST)]
 
 
 def graph_document(data: Data, graph: ProcessGraph, moment: datetime) -> tuple[str, dict[str, Any]]:

@@ -130,8 +130,8 @@ class JobRecords:
         return {"next": condition, "revision": {"$nin": list(self._skipped.values())}}
 
     def due(self, now: datetime) -> Iterable[velocity.Document]:
-        return self.jobs.find(self._usable({"$lte": now.timestamp()}), ["next", "_id"])
+        return self.jobs.find(self._usable({"$lte": now.timestamp()}), sort=["next", "_id"])
 
     def next_time(self) -> float | None:
-        first = self.jobs.find_one(self._usable({"$gt": -1e18}), "next", fields=["next"])
+        first = self.jobs.find_one(self._usable({"$gt": -1e18}), sort="next", fields=["next"])
         return None if first is None else float(first["next"])

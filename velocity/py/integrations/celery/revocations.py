@@ -37,7 +37,7 @@ class Revocations:
         if (excess := min(documents.count() - state.REVOKES_MAX, 2 * len(keys))) > 0:
             documents.create_index("until")
             expired = {"until": {"$lt": now}}
-            oldest = [each.id for each in documents.find(expired, "until", excess)]
+            oldest = [each.id for each in documents.find(expired, sort="until", limit=excess)]
             documents.delete_where({"_id": {"$in": oldest}, **expired})
 
     def apply(self, messages: Iterable[tuple[velocity.Job, Any]]) -> None:

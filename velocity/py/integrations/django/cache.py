@@ -193,7 +193,7 @@ class Cache(BaseCache):  # type: ignore[misc]
             if removed > added or (count := len(entries)) <= self._limit:
                 return
             step = min(max(count - self._limit, count // self._sweep_divisor), SWEEP_STEP)
-            oldest = entries.find(None, "written", step + 1, fields=["written"])
+            oldest = entries.find(None, sort="written", limit=step + 1, fields=["written"])
             if not (ids := [entry.id for entry in oldest if entry.id != newest][:step]):
                 return
             removed += with_resends(entries.delete_many, ids)

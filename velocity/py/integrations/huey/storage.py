@@ -251,7 +251,7 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
 
     def enqueued_items(self, limit: int | None = None) -> list[bytes]:
         """Return the tasks that wait for a worker, the next one first."""
-        found = self.queue.jobs.find(_waiting(TASKS), ORDER, limit or None)
+        found = self.queue.jobs.find(_waiting(TASKS), sort=ORDER, limit=limit or None)
         return [job["body"] for job in found]
 
     def flush_queue(self) -> None:
@@ -281,7 +281,7 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
         due = {**_waiting(SCHEDULE), "body.eta": {"$lte": _number(ts)}}
         messages = []
         try:
-            for job in self.queue.jobs.find(due, ["body.eta", "sequence"]):
+            for job in self.queue.jobs.find(due, sort=["body.eta", "sequence"]):
                 if self.queue.cancel(job.id):
                     messages.append(job["body"]["message"])
         except velocity.UnavailableError:
@@ -296,7 +296,9 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
 
     def scheduled_items(self, limit: int | None = None) -> list[bytes]:
         """Return the tasks in the schedule, the earliest first."""
-        found = self.queue.jobs.find(_waiting(SCHEDULE), ["body.eta", "sequence"], limit or None)
+        found = self.queue.jobs.find(
+            _waiting(SCHEDULE), sort=["body.eta", "sequence"], limit=limit or None
+        )
         return [job["body"]["message"] for job in found]
 
     def flush_schedule(self) -> None:
@@ -318,7 +320,9 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
         """Revive the task of `receipt`, the first `count`, or all. Return their number."""
         if receipt is not None:
             return int(self.queue.revive(receipt))
-        found = current_jobs(self.queue).find(DEAD, ORDER, count or None, fields=["state"])
+        found = current_jobs(self.queue).find(
+            DEAD, sort=ORDER, limit=count or None, fields=["state"]
+        )
         return sum(self.queue.revive(job.id) for job in found)
 
     def flush_dlq(self) -> None:

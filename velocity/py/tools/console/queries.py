@@ -82,7 +82,9 @@ def _planned(
     def explain(sort: list[str], limit: int, offset: int) -> Plan | None:
         if request.db.capabilities.explain:
             with suppress(MemoryLimitError):  # the page is then loaded in parts
-                plan: Plan = _limits(request).run(collection.explain, filter, sort, limit, offset)
+                plan: Plan = _limits(request).run(
+                    collection.explain, filter, sort=sort, limit=limit, offset=offset
+                )
                 return plan
         return None
 
@@ -105,10 +107,12 @@ def _page(
     """Return documents as JSON, and whether more follow."""
     taken = document_wrappers(collection.native_types)
     if access in (Access.CLIENT, Access.STORAGE):  # a cursor transfers little more than is used
-        with collection.cursor(filter, sort, limit + 1, offset) as found:
+        with collection.cursor(filter, sort=sort, limit=limit + 1, offset=offset) as found:
             return _texts(found, limit, taken)
     try:
-        return _texts(collection.find(filter, sort, limit + 1, offset), limit, taken)
+        return _texts(
+            collection.find(filter, sort=sort, limit=limit + 1, offset=offset), limit, taken
+        )
     except MemoryLimitError:
         if limit <= LARGE_DOCUMENTS:
             raise

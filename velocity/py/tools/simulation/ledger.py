@@ -40,7 +40,7 @@ _INCREMENTS: tuple[Callable[[VelocityDB, Any, Any], object], ...] = (
     _in_transaction,
     _after_a_query,
     lambda db, key, update: db[LEDGER].update(COUNTER, update),
-    lambda db, key, update: db[LEDGER].find_one_and_update({}, update, "n"),
+    lambda db, key, update: db[LEDGER].find_one_and_update({}, update, sort="n"),
     lambda db, key, update: db[LEDGER].find_one_and_update(key, update, upsert=True),
     lambda db, key, update: db[LEDGER].update_where(key, update, upsert=True),
     lambda db, key, update: db.batch(

@@ -77,7 +77,7 @@ _ARGUMENTS: dict[str, Callable[[Arguments], Given]] = {
     "count": lambda a: _given(a.filter()),
     "distinct": lambda a: _given("rank", a.filter()),
     "aggregate": lambda a: _given(a.pipeline()),
-    "cursor": lambda a: _given(a.filter(), a.sort(), a.limit(), batch_size=3),
+    "cursor": lambda a: _given(a.filter(), sort=a.sort(), limit=a.limit(), batch_size=3),
     "aggregate_cursor": lambda a: _given(a.pipeline(), batch_size=3),
     "search": lambda a: _given(a.state()),
     "find_one_and_update": lambda a: _given(
@@ -109,7 +109,7 @@ def _transaction(a: Arguments, db: VelocityDB) -> None:
             transaction.update(JOBS, read, update)
         if searches:
             transaction.count(LOCKS)
-            transaction.find(JOBS, a.filter(), a.sort(), a.limit())
+            transaction.find(JOBS, a.filter(), sort=a.sort(), limit=a.limit())
             list(transaction.scan(JOBS, "d1", limit=a.limit()))
         transaction.put(LOCKS, written, fields)
 

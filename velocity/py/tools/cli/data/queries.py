@@ -119,7 +119,7 @@ def run_find(options: argparse.Namespace) -> int:
         filter = filter_for(collection, filter)
         warn_of_mistakes(collection, filter, sort or ())
         if options.explain:
-            print_json(collection.explain(filter, sort, options.limit), indent=2)
+            print_json(collection.explain(filter, sort=sort, limit=options.limit), indent=2)
             return 0
         if options.offset and filter and not sort:
             warn(options, _UNSTABLE_PAGES)
@@ -129,7 +129,9 @@ def run_find(options: argparse.Namespace) -> int:
                 print_json(described(document, options.meta), native_types=collection.native_types)
             return 0
         limit = TABLE_LIMIT if options.limit is None else options.limit
-        found = collection.find(filter, sort, limit, options.offset, fields)
+        found = collection.find(
+            filter, sort=sort, limit=limit, offset=options.offset, fields=fields
+        )
         leading = [described(document, options.meta) for document in found]
         rows = [each.pop("fields") for each in leading]
         print_rows(rows, fields or (), leading)

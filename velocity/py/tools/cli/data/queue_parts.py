@@ -50,7 +50,7 @@ def dead_jobs(queue: Queue, topic: str | None) -> Iterator[JobInfo]:
     candidates: dict[str, Any] = {"state": {"$in": ["dead", "held"]}}
     if topic is not None:
         candidates["topic"] = checked_topic(topic)
-    for document in queue.jobs.find(candidates, "due", fields=["due"]):
+    for document in queue.jobs.find(candidates, sort="due", fields=["due"]):
         if (job := queue.get(document.id)) is not None and job.state == "dead":
             yield job
 
