@@ -391,6 +391,7 @@ def test_invalid_arguments_change_nothing(db, queue):
         *({"delay": each} for each in (-1, float("nan"), float("inf"), "1")),
         *({"at": each} for each in (naive, float("nan"), 1e18, timedelta(1))),
         *({"ttl": 0}, {"delay": 1, "at": 1}),
+        *({"ttl": 60, "delay": 60}, {"ttl": 60, "at": 4e9}),
     ):
         with pytest.raises(velocity.QueryError, match=next(iter(options))):
             queue.put(1, **options)

@@ -9,6 +9,7 @@ from typing import Any
 from velocity._core.errors import QueryError, VelocityError
 from velocity._core.foreign import plain
 from velocity.py.api.queue.documents import RESERVED
+from velocity.py.values import clock
 
 Seconds = float | timedelta
 Topics = str | Iterable[str] | None
@@ -123,11 +124,15 @@ def timing(delay: Any, at: Any, ttl: Any) -> tuple[int, int, int]:
     """Return the same for a new job, with 0 for None."""
     if delay is not None and at is not None:
         raise QueryError("pass either delay or at, not both")
-    return (
-        0 if delay is None else duration("delay", delay),
-        0 if at is None else _instant(at),
-        0 if ttl is None else duration("ttl", ttl, SECONDS_MIN),
-    )
+    delay = 0 if delay is None else duration("delay", delay)
+    at = 0 if at is None else _instant(at)
+    ttl = 0 if ttl is None else duration("ttl", ttl, SECONDS_MIN)
+    if ttl and ttl <= (wait := max(delay, at and at - _instant(clock.now()))):
+        raise QueryError(
+            f"ttl must exceed the {wait / SECOND:g} seconds until the job is ready, got "
+            f"{ttl / SECOND:g}. It counts from the put, so add those seconds"
+        )
+    return delay, at, ttl
 
 
 def _instant(at: Any) -> int:
