@@ -215,7 +215,7 @@ def _mark_unconverted(value: Any) -> list[Any]:
 
 def _mark_document(value: Document) -> list[Any]:
     packed = pack_documents([value])
-    return ["document", *value.__reduce__()[1]] if packed is None else ["read", *packed]
+    return ["document", *value.__reduce__()[1][:5]] if packed is None else ["read", *packed]
 
 
 def _mark_result(value: QueryResult) -> list[Any]:
