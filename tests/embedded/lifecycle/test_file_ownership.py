@@ -1,11 +1,14 @@
-"""Files created by another user, such as root, stay usable by the directory's owner."""
+"""New directories are private, and the files of another user stay usable by the owner."""
 
 import os
+import stat
 
 import pytest
 
 import velocity
 from support.processes.children import run_in_fork
+from velocity.py.cluster.bootstrap import create_cluster
+from velocity.py.tools.cli import main
 
 pytestmark = pytest.mark.needs("directory")
 
@@ -86,3 +89,60 @@ def test_search_index_created_by_root_belongs_to_the_directory_owner(tmp_path):
     found = [path / "search", *(path / "search").rglob("*")]
     assert len(found) > 3
     assert {each.stat().st_uid for each in found} == {NOBODY}
+
+
+@pytest.fixture(params=[(0o755, 0o700, 0o600), (0o2775, 0o2770, 0o660)], ids=["plain", "setgid"])
+def modes(request, tmp_path):
+    """The modes that a new directory and a file must get in `tmp_path`, with the usual umask."""
+    tmp_path.chmod(request.param[0])
+    before = os.umask(0o022)
+    yield request.param[1:]
+    os.umask(before)
+
+
+def modes_in(directory):
+    """Return the modes of all directories, and those of all files."""
+    found = [directory, *directory.rglob("*")]
+    return tuple(
+        {stat.S_IMODE(each.stat().st_mode) for each in found if each.is_dir() is is_directory}
+        for is_directory in (True, False)
+    )
+
+
+def test_new_directories_and_backups_are_private(tmp_path, modes):
+    data, backup = tmp_path / "data", tmp_path / "monday.vdb"
+    expected = {modes[0]}, {modes[1]}
+    with velocity.open(data, share=True) as db:
+        db.create_collection("users").put("a", {})
+        db.backup(backup)
+        assert modes_in(data) == expected
+    assert stat.S_IMODE(backup.stat().st_mode) == modes[1]
+    velocity.restore(backup, tmp_path / "restored")
+    velocity.repair(data, tmp_path / "repaired")
+    assert main(["copy", str(data), str(tmp_path / "copied")]) == 0
+    for name in ("restored", "repaired", "copied"):
+        assert modes_in(tmp_path / name) == expected, name
+
+
+@pytest.mark.needs("search")
+def test_a_search_index_is_private(tmp_path, modes):
+    schema = velocity.Schema("notes").add_field("text", velocity.FieldType.STRING, fulltext=True)
+    with velocity.open(tmp_path / "data") as db:
+        notes = db.create_collection("notes", schema)
+        notes.put("a", {"text": "apple"})
+        assert len(notes.search("apple")) == 1
+    assert modes_in(tmp_path / "data") == ({modes[0]}, {modes[1]})
+
+
+@pytest.mark.parametrize(("mode", "of_files"), [(0o700, 0o600), (0o750, 0o640), (0o770, 0o660)])
+def test_an_existing_directory_decides_the_modes(tmp_path, modes, mode, of_files):
+    """This includes the subdirectories of a node, and the files that a restore moves."""
+    with velocity.open() as db:
+        db.create_collection("users", consistency="strong").put("a", {})
+        db.backup(tmp_path / "monday.vdb")
+    (data := tmp_path / "data").mkdir()
+    data.chmod(mode)
+    velocity.restore(tmp_path / "monday.vdb", data)
+    create_cluster(str(data), "n1")
+    assert (data / "journal").is_dir() and (data / "replicated").is_dir()
+    assert modes_in(data) == ({mode}, {of_files})

@@ -281,6 +281,8 @@ def test_reader_modifies_no_file(owner, tmp_path):
 
 @pytest.mark.other_user
 def test_reader_needs_no_write_permission(owner, tmp_path):
+    for path in (tmp_path / "data", *(tmp_path / "data").iterdir()):
+        path.chmod(0o755 if path.is_dir() else 0o644)
 
     def read():
         if os.getuid() == 0:

@@ -112,6 +112,7 @@ def test_data_dir_without_permission(tmp_path, durable_mode):
 
 @pytest.mark.other_user
 def test_verify_without_permission(persistent):
+    persistent.path.mkdir(0o755)
     persistent.open().create_collection("users")
     persistent.close()
     (persistent.path / "MANIFEST").chmod(0)

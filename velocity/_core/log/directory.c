@@ -96,11 +96,19 @@ vel_status directory_sync_name(const vel_directory *d, vel_error *error) {
     return sync_opened(d->fd, "..", parent, error);
 }
 
-/* When running as root, give a new directory the owner and group of its parent. */
-static void inherit_owner(const char *path, const char *parent) {
+/* A subdirectory of a data directory gets its group and mode, and any other directory is shared only
+ * by a setgid parent. When running as root, a new directory also gets the owner of its parent. */
+static void inherit_access(const char *path, const char *parent) {
     struct stat st;
-    if (geteuid() == 0 && stat(parent, &st) == 0 && lchown(path, st.st_uid, st.st_gid) < 0)
-        errno = 0;
+    if (RETRY_INTERRUPTED(stat(parent, &st)) < 0) return;
+    int fd = file_open_at(AT_FDCWD, path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW);
+    if (fd < 0) return;
+    bool is_part = RETRY_INTERRUPTED(faccessat(fd, "../MANIFEST", F_OK, 0)) == 0;
+    if (geteuid() == 0) RETRY_INTERRUPTED(fchown(fd, st.st_uid, st.st_gid));
+    else if (is_part) RETRY_INTERRUPTED(fchown(fd, (uid_t)-1, st.st_gid));
+    if (is_part) RETRY_INTERRUPTED(fchmod(fd, (st.st_mode & 02777) | 0700));
+    else if (st.st_mode & S_ISGID) RETRY_INTERRUPTED(fchmod(fd, 02770));
+    file_close(fd);
 }
 
 vel_status directory_make(const char *path, vel_error *error) {
@@ -108,14 +116,14 @@ vel_status directory_make(const char *path, vel_error *error) {
     if (strlen(path) >= sizeof parent)
         return vel_fail(error, VEL_E_INVALID, 0, path, 0, "the path is too long");
     parent_of(path, parent);
-    int made = RETRY_INTERRUPTED(mkdir(path, 0777));
+    int made = RETRY_INTERRUPTED(mkdir(path, 0700));
     if (made < 0 && errno == ENOENT && strcmp(parent, path) != 0) {
         vel_status status = directory_make(parent, error);
         if (status) return status;
-        made = RETRY_INTERRUPTED(mkdir(path, 0777));
+        made = RETRY_INTERRUPTED(mkdir(path, 0700));
     }
     if (made == 0) {
-        inherit_owner(path, parent);
+        inherit_access(path, parent);
         return sync_opened(AT_FDCWD, parent, parent, error);
     }
     int e = errno;

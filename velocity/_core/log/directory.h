@@ -23,7 +23,9 @@ typedef struct {
     char path[VEL_PATH_MAX];  /* the path that was opened */
 } vel_directory;
 
-/* Create the directory and its parents, syncing the parent of each. VEL_OK if it already exists. */
+/* Create the directory and its parents, syncing the parent of each. They get mode 700, or 2770 in a
+ * setgid directory, or the mode of the data directory that contains them.
+ * VEL_OK if it already exists. */
 vel_status directory_make(const char *path, vel_error *error);
 /* The caller closes it with directory_close. VEL_OK, VEL_E_IO, or VEL_E_INVALID: the path is too
  * long. */

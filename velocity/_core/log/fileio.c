@@ -60,16 +60,17 @@ static const char *name_of(const char *path) {
 
 /* Keep a file that another user (such as root) creates accessible to the directory's owner, by
  * copying the directory's owner, group and mode. A process that may not change the owner sets only
- * the group and the mode. In a group-writable directory, the owner's own files are made readable
- * and writable by the group. */
+ * the group and the mode. The owner's own files permit no more than the directory does, and in a
+ * group-writable directory they are made readable and writable by the group. */
 static void inherit_owner(const vel_directory *in, int fd) {
     struct stat directory, file;
     if (RETRY_INTERRUPTED(fstat(in->fd, &directory)) < 0 ||
         RETRY_INTERRUPTED(fstat(fd, &file)) < 0)
         return;
     if (file.st_uid == directory.st_uid && file.st_gid == directory.st_gid) {
-        if (directory.st_mode & S_IWGRP)
-            RETRY_INTERRUPTED(fchmod(fd, (file.st_mode & 0777) | 0060));
+        mode_t mode = file.st_mode & (directory.st_mode | 0600) & 0777;
+        if (directory.st_mode & S_IWGRP) mode |= 0060;
+        if (mode != (file.st_mode & 0777)) RETRY_INTERRUPTED(fchmod(fd, mode));
         return;
     }
     if (RETRY_INTERRUPTED(fchmod(fd, (directory.st_mode & 0664) | 0600)) < 0) return;

@@ -19,7 +19,7 @@ from velocity._core.interrupts import reraise_interrupt
 from velocity._core.loggers import logger
 from velocity.py.backup.chains import Link, chain_of, warn_if_broken
 from velocity.py.config.values import path_setting
-from velocity.py.runtime.files import retry_interrupted, sync_directory, sync_file
+from velocity.py.runtime.files import make_private, retry_interrupted, sync_directory, sync_file
 
 ATTEMPTS_MAX = 5  # a backup restarts when writers outpace it
 MAGIC = b"VELBACK1"  # the start of every backup
@@ -131,6 +131,7 @@ def new_file(path: str) -> Iterator[IO[bytes]]:
             raise BackupError(f"{path} is being written by another process") from None
         try:
             os.ftruncate(out.fileno(), 0)
+            make_private(out.fileno(), retry_interrupted(os.stat, os.path.dirname(target)))
             yield out
             sync_file(out.fileno(), partial)
             with suppress(FileNotFoundError):
@@ -147,7 +148,7 @@ def new_file(path: str) -> Iterator[IO[bytes]]:
 def _open_partial(path: str) -> IO[bytes]:
     if os.path.islink(path):  # the file that it points to would be emptied
         raise BackupError(f"{path} is a symbolic link. Remove it, or use another name")
-    return open(path, "ab", buffering=0)
+    return open(path, "ab", buffering=0, opener=lambda name, flags: os.open(name, flags, 0o600))
 
 
 def _partial(target: str) -> str:

@@ -43,7 +43,7 @@ from velocity.py.backup.create import (
 from velocity.py.backup.verify import verify
 from velocity.py.config.values import path_setting
 from velocity.py.platform.cgroup import budget
-from velocity.py.runtime.files import retry_interrupted, sync_directory, sync_file, visible_entries
+from velocity.py.runtime.files import (inherit_permissions, retry_interrupted, sync_directory, sync_file, visible_entries)
 from velocity.py.runtime.sequence_base import create_sequence_base
 from velocity.py.values.clock import fixed_time
 
@@ -119,7 +119,9 @@ def install(target: str, id: bytes, build: Callable[[str], None]) -> None:
     """
     _check_lock(target)
     if not is_done(target, id):
-        build(os.path.join(target, WORK))
+        make_directory(work := os.path.join(target, WORK))
+        inherit_permissions(work, retry_interrupted(os.stat, target))  # its files move up
+        build(work)
         _check_lock(target)
         _move_up(target, id)
     _remove(target, WORK)

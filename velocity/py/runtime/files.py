@@ -54,6 +54,11 @@ def inherit_permissions(file: int | str, directory: os.stat_result) -> None:
         _if_permitted(os.chown, file, directory.st_uid, -1)
 
 
+def make_private(fd: int, directory: os.stat_result) -> None:
+    """Restrict a file to its owner, and in a setgid directory to its group."""
+    _if_permitted(os.chmod, fd, 0o660 if directory.st_mode & stat.S_ISGID else 0o600)
+
+
 def _if_permitted(call: Callable[..., None], *args: object) -> None:
     try:
         retry_interrupted(call, *args)

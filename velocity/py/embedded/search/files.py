@@ -116,10 +116,11 @@ class IndexFiles:
         self.sums = {}
 
     def _inherit_permissions(self) -> None:
-        """Keep the files usable for the data directory's owner and group, like the database's."""
+        """Give the files the data directory's owner, group and mode, like the database's."""
         directory = os.fstat(self._data_dir)
-        if os.geteuid() == directory.st_uid and not directory.st_mode & stat.S_IWGRP:
-            return
+        is_own = os.geteuid() == directory.st_uid and not directory.st_mode & stat.S_IWGRP
+        if is_own and directory.st_mode & (stat.S_IRWXG | stat.S_IRWXO):
+            return  # the umask applies
         for each in (self._all, self.path, *self.path.iterdir()):
             try:
                 file = os.open(each, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)

@@ -12,6 +12,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Any
 
+from velocity._core.engine import make_directory
 from velocity._core.errors import ConfigError
 from velocity._core.plurals import counted
 from velocity.py.api.database import VelocityDB
@@ -55,7 +56,7 @@ class Demo:
     def _directory(self) -> str:
         if self._keep is None:
             return tempfile.mkdtemp(prefix="velocity-demo-", dir=temporary_directory())
-        os.makedirs(self._keep, exist_ok=True)
+        make_directory(self._keep)
         if visible_entries(self._keep):
             raise ConfigError(f"--keep must be a new or empty directory, got {self._keep!r}")
         return self._keep
