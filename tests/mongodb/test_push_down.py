@@ -218,7 +218,8 @@ def test_a_filter_that_mongodb_cannot_narrow_is_logged_as_slow(shop, jobs):
     assert shop.slow_queries() == before
     jobs.count(EVEN)
     latest = shop.slow_queries()[0]
-    assert (latest["collection"], latest["call"], latest["query"]) == ("jobs", "count", repr(EVEN))
+    assert (latest["collection"], latest["call"]) == ("jobs", "count")
+    assert latest["query"] == "{'$expr': {'$eq': [{'$bitAnd': ['$n', ?]}, ?]}}"
 
 
 # --- what cannot be run ---

@@ -23,7 +23,7 @@ def db():
         users = db.create_collection("users")
         users.create_index("n")
         users.put_many((f"u{n:03}", {"n": n, "name": HOSTILE}) for n in range(300))
-        users.find({"name": "<b>bold</b>"})
+        users.find({"<b>bold</b>": 1})
         db.create_collection("empty")
         yield db
 
@@ -111,8 +111,8 @@ def test_invalid_document_request_returns_an_error(page, values, status, message
 
 
 def test_a_slow_query_of_the_console_is_logged(page):
-    data(page, "/documents", collection="users", filter='{"n": 4711}')
-    assert "4711" in data(page, "/slow-queries")[1][0]["query"]
+    data(page, "/documents", collection="users", filter='{"n": {"$lte": 4711}}')
+    assert data(page, "/slow-queries")[1][0]["query"] == "{'n': {'$lte': ?}}"
 
 
 def test_count(page):

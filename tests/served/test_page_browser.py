@@ -182,7 +182,7 @@ def test_hostile_text_stays_text(browser, url, db):
     browser.open(f"{url}#{quote(ODD_NAME, safe='')}")
     browser.until_text("h2", ODD_NAME)
     browser.until_text("#matches", "of 1 document")
-    db[ODD_NAME].find({"nested": HOSTILE})
+    db[ODD_NAME].find({HOSTILE: 1})
     query = {"filter": json.dumps({"nested": {"$ne": HOSTILE}})}
     for address, selector, text in (
         (f"{url}#/constructor?range=__proto__", "td code", "<img"),  # the slow queries

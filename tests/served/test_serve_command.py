@@ -73,7 +73,7 @@ def test_slow_queries_are_logged(tmp_path):
         with velocity.connect(words[1]) as db:
             db.create_collection("users").find({"n": 1})
         code, out, err = terminate(process)
-    assert (code, out) == (0, "") and "slow query: users.find({'n': 1}) took" in err
+    assert (code, out) == (0, "") and "slow query: users.find({'n': ?}) took" in err
 
 
 @pytest.mark.slow

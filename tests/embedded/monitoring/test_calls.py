@@ -1,5 +1,6 @@
 """Call statistics and the slow query log."""
 
+import contextlib
 import logging
 
 import pytest
@@ -114,8 +115,48 @@ def test_slow_queries_are_logged_with_their_plan(caplog):
     first, second = slow[-1], slow[-2]
     assert (first["collection"], first["call"], first["sort"]) == ("users", "find", "'name'")
     assert "index age" in first["plan"] and first["plan"] in logged[0]
-    assert "full collection scan" in second["plan"] and "n7" in second["query"]
+    assert "full collection scan" in second["plan"] and second["query"] == "{'name': ?}"
     assert {each["call"] for each in slow} >= {"find", "count", "aggregate", "update"}
+
+
+S = "secret"
+SHAPES = [
+    ("find", None, "{}"),
+    ("find", {"a": {S: S}, "b": {"$in": [S]}}, "{'a': ?, 'b': {'$in': ?}}"),
+    ("count", {"$or": [{"a": f"${S}"}], "$comment": S}, "{'$or': [{'a': ?}], '$comment': ?}"),
+    ("find_one", {"a": {"$elemMatch": {"b": S}}}, "{'a': {'$elemMatch': {'b': ?}}}"),
+    ("delete_where", {"$expr": {"$eq": ["$a", S]}}, "{'$expr': {'$eq': ['$a', ?]}}"),
+    ("find", {"a": {"$regex": f"({S}"}}, "{'a': {'$regex': ?}}"),
+    ("find", {"a": {"$type": S}}, "{'a': {'$type': ?}}"),
+    (
+        "aggregate",
+        [{"$match": {"a": f"${S}"}}, {"$set": {"from": S, "b": {"$literal": f"${S}"}}}],
+        "[{'$match': {'a': ?}}, {'$set': {'from': ?, 'b': {'$literal': ?}}}]",
+    ),
+    (
+        "aggregate",
+        [{"$lookup": {"from": "users", "as": "b", "pipeline": [{"$match": {"a": {S: 1}}}]}}],
+        "[{'$lookup': {'from': 'users', 'as': 'b', 'pipeline': [{'$match': {'a': ?}}]}}]",
+    ),
+]
+
+
+@pytest.mark.parametrize(("call", "query", "shape"), SHAPES, ids=[each[2] for each in SHAPES])
+def test_the_slow_query_log_has_no_operands(caplog, call, query, shape):
+    with velocity.open(slow_query=0) as db:
+        with contextlib.suppress(QueryError):  # a failed query is logged too
+            getattr(db.create_collection("users"), call)(query)
+        assert db.slow_queries()[0]["query"] == shape and shape in caplog.text
+        assert S not in f"{db.slow_queries()} {caplog.text}"
+
+
+def test_the_shape_of_a_query_that_contains_itself_is_truncated():
+    query = {}
+    query["$or"] = [query]
+    with velocity.open(slow_query=0) as db:
+        with pytest.raises(QueryError):
+            db.create_collection("users").find(query)
+        assert db.slow_queries()[0]["query"].endswith("…")
 
 
 def test_invalid_query_still_raises_with_the_slow_query_log():

@@ -373,8 +373,8 @@ def _describe_plan(collection: EmbeddedQueries, what: Any, sort: Any, limit: Any
     is_valid = isinstance(limit, int) and 0 <= limit <= sys.maxsize  # failed calls are logged too
     try:
         plan = collection._plan_of(what, sort, limit if is_valid else None)
-    except VelocityError as error:  # the query is invalid, or the collection was dropped
-        return f"unavailable ({error})"
+    except VelocityError as error:  # its message may have an operand
+        return f"unavailable ({type(error).__name__})"
     names = " and ".join(plan.index_names)
     if names:
         access = f"{'indexes' if len(plan.sources) > 1 else 'index'} {names}"

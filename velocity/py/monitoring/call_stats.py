@@ -8,7 +8,6 @@ from velocity._core.engine import TIME_BOUNDS, Engine, call_times, count_calls, 
 from velocity._core.loggers import logger
 
 SLOW_KEPT = 100  # queries
-TEXT_MAX = 500  # characters of a filter
 
 
 def calls_of(engines: Iterable[Engine]) -> dict[str, dict[str, Any]]:
@@ -43,9 +42,9 @@ def report_slow_query(
     name: str, call: str, seconds: float, what: Any, sort: Any, plan: str
 ) -> dict[str, Any]:
     """Log a slow query on a collection, and return its entry for `slow_queries`."""
-    text = repr(what)
-    if len(text) > TEXT_MAX:
-        text = f"{text[:TEXT_MAX]}…"
+    from velocity.py.monitoring.shapes import shape_of  # not on every start
+
+    text = shape_of(what)
     ordered = f" sorted by {sort!r}" if sort else ""
     message = "slow query: %s.%s(%s)%s took %.3f seconds, plan: %s"
     logger.warning(message, name, call, text, ordered, seconds, plan)
