@@ -85,10 +85,11 @@ def test_steps_change_no_result(tmp_path, seed):
     draw = random.Random(seed)
     log, steps = random_log(draw)
     without = [(at, [NOTHING if it in steps else it for it in calls]) for at, calls in log]
+    cold = {"storage_mode": "persistent", "cache_size": "1MB"}
     with ExitStack() as stack:
         prepared, plain, restarted = (
-            stack.enter_context(closing(Follower(tmp_path / name, cache_size=size)))
-            for name, size in (("prepared", 64 << 20), ("plain", 64 << 20), ("cold", 1 << 20))
+            stack.enter_context(closing(Follower(tmp_path / name, **settings)))
+            for name, settings in (("prepared", {}), ("plain", {}), ("cold", cold))
         )
         expected = apply(plain, without)
         assert apply(prepared, log) == expected

@@ -30,7 +30,7 @@ def example(request, workers, tmp_path, monkeypatch):
             data_dir, settings = data_dir or "data", settings | {"share": True}
         if settings.get("share"):
             settings["timeout"] = DEADLINE
-        return databases.enter_context(original(data_dir, **settings))
+        return databases.enter_context(original(data_dir or ":memory:", **settings))
 
     monkeypatch.setattr(velocity, "open", open_database)
     monkeypatch.setattr(velocity.aio, "open", partial(velocity.aio.open, timeout=DEADLINE))

@@ -234,7 +234,7 @@ def test_coroutines(tmp_path, opened):
         if opened == "aio":
             db = await velocity.aio.open()
         else:
-            db = velocity.open(tmp_path if opened == "directory" else None)
+            db = velocity.open(tmp_path if opened == "directory" else ":memory:")
         calls = Counter()
 
         @db.memoize(ttl=60, collection="squares")

@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 
 import velocity
 from support.models.query_cases import answers, check, sort_key
+from support.store import Store
 
 SEEDS = st.integers(0, 2**32)
 FRONT = [None, 0, 1, 1.0, "", "me", True, float("nan")]
@@ -140,7 +141,7 @@ def test_merged_ranges_are_correct_in_a_large_reopened_collection(
     documents = cases.documents(3000)
     path = tmp_path_factory.mktemp("db")
     for reopened in (False, True):
-        with velocity.open(path, storage_mode=storage_mode, cache_size=1) as db:
+        with velocity.open(**Store(storage_mode, path).settings()) as db:
             c = db.create_collection("c", if_not_exists=True)
             if not reopened:
                 c.put_many(documents.items())

@@ -7,6 +7,7 @@ from hypothesis import strategies as st
 
 import velocity
 from support.models.query_cases import INDEXES, SIMPLE, QueryCases, check
+from support.store import Store
 
 pytestmark = pytest.mark.slow
 
@@ -79,10 +80,9 @@ def test_queries_are_correct_from_disk_and_after_a_reopen(
 ):
     cases = QueryCases(seed)
     documents = {id: {**fields, "pad": "p" * 3000} for id, fields in cases.documents(900).items()}
-    settings = {"storage_mode": storage_mode, "cache_size": 1}
-    path = tmp_path_factory.mktemp("db")
+    settings = Store(storage_mode, tmp_path_factory.mktemp("db")).settings()
     for reopened in (False, True):
-        with velocity.open(path, **settings) as db:
+        with velocity.open(**settings) as db:
             c = db.create_collection("c", if_not_exists=True)
             if not reopened:
                 c.put_many(documents.items())

@@ -139,6 +139,29 @@ def test_incompatible_settings_are_rejected(tmp_path, owner):
         velocity.open(tmp_path / "data", share=True, storage_mode="hybrid")
 
 
+@pytest.mark.parametrize(
+    "limit", [{"max_memory": "1GB"}, {"flush_interval": 0.001}, {"slow_query": 1}], ids=str
+)
+def test_a_limit_that_the_owner_lacks_is_rejected(tmp_path, owner, limit):
+    with pytest.raises(velocity.ConfigError, match=f"data directory has {next(iter(limit))}="):
+        velocity.open(tmp_path / "data", share=True, **limit)
+
+
+def test_a_guest_may_repeat_or_omit_the_limits_of_the_owner(tmp_path):
+    code = """if True:
+        import sys, velocity
+        for cache in ({}, {"cache_size": 8}, {"cache_size": 100}):
+            try:
+                velocity.open(sys.argv[1], share=True, storage_mode="persistent", **cache).close()
+            except velocity.ConfigError as error:
+                print(error)
+    """
+    with velocity.open(tmp_path, share=True, cache_size="8MB"):
+        command = [sys.executable, "-c", code, tmp_path]
+        [error] = subprocess.check_output(command, text=True, timeout=DEADLINE).splitlines()
+    assert "cache_size=8 (requested 100)" in error
+
+
 def test_forks_use_inherited_handles(tmp_path):
     """Forks of the owner, and of a client."""
     with velocity.open(tmp_path / "data", share=True) as db:

@@ -25,7 +25,7 @@ def fields(number, size):
 
 @pytest.mark.slow
 def test_each_row_is_an_atomic_read_of_one_document(store):
-    users = store.open(cache_size=1).create_collection("users")
+    users = store.open().create_collection("users")
     users.put_many((f"fixed{n}", fields(n, 9)) for n in range(FIXED))
     left = threading.Semaphore(0)
     ended = threading.Event()

@@ -112,9 +112,8 @@ def test_garbage_collected_database_releases_its_lock(durable):
 )
 def test_a_directory_opens_in_every_durable_mode(modes, tmp_path):
     for number, mode in enumerate((*modes, modes[0])):
-        with VelocityDB(
-            Config(data_dir=str(tmp_path / "d"), storage_mode=mode, cache_size=1)
-        ) as db:
+        cache = {} if mode == "memory-first" else {"cache_size": 1}
+        with VelocityDB(Config(data_dir=str(tmp_path / "d"), storage_mode=mode, **cache)) as db:
             users = db.create_collection("users", if_not_exists=True)
             assert contents(users) == {
                 f"u{n}": (2, {"mode": m, "seen": n}) for n, m in enumerate(modes[:number])

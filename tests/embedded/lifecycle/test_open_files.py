@@ -21,7 +21,8 @@ from velocity._core import engine
 
 engine.segment_size_set(16384)
 directory, mode, count = sys.argv[1], sys.argv[2], int(sys.argv[3])
-with velocity.open(directory, storage_mode=mode, cache_size=0.1) as db:
+cache = {"cache_size": 0.1} if mode == "persistent" else {}
+with velocity.open(directory, storage_mode=mode, **cache) as db:
     users = db.create_collection("users")
     for start in range(0, count, 10):
         users.put_many((f"u{n}", {"n": n, "noise": random.randbytes(300)}) for n in range(start, start + 10))
@@ -32,7 +33,7 @@ def read(seed):
         assert users[f"u{n}"]["n"] == n
 
 for _ in range(2):
-    with velocity.open(directory, storage_mode=mode, cache_size=0.1) as db:
+    with velocity.open(directory, storage_mode=mode, **cache) as db:
         users = db["users"]
         readers = [threading.Thread(target=read, args=(seed,)) for seed in range(8)]
         for reader in readers: reader.start()

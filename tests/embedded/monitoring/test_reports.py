@@ -47,18 +47,6 @@ def test_slow_open_is_logged(persistent, caplog, monkeypatch):
     assert f"{persistent.path}: opening took" in text
 
 
-def test_size_that_suggests_the_wrong_unit_is_logged(tmp_path, caplog, monkeypatch):
-    monkeypatch.setattr(opening, "SLOW_OPEN", float("inf"))  # such a cache takes long to set up
-    with velocity.open(tmp_path / "d", storage_mode="hybrid", cache_size=16 * 2**20) as db:
-        db.create_collection("users").put("a", {})
-    (text,) = texts(caplog, logging.WARNING)
-    assert "cache_size=16777216 is in MiB, so it means 16 TiB" in text
-    caplog.clear()
-    velocity.open(tmp_path / "d", storage_mode="hybrid", cache_size="16MB").close()
-    velocity.open(max_memory="1GiB").close()
-    assert texts(caplog, logging.WARNING) == []
-
-
 def test_nothing_is_printed_where_logging_is_not_set_up():
     program = """
 import logging, velocity

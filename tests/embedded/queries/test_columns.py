@@ -157,7 +157,7 @@ def test_expired_documents_are_left_out():
 
 @pytest.mark.needs("same_process")
 def test_all_modes_with_documents_on_disk(store):
-    db = store.open(cache_size=1)
+    db = store.open()
     users = db.create_collection("users")
     text = "x" * 2000
     for at in range(0, 2000, 500):

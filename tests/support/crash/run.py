@@ -238,7 +238,7 @@ class Run:
         return velocity.open(
             self._disk.directory,
             storage_mode=self.mode,
-            cache_size=1 if self.mode != "memory-first" else 100,
+            **{} if self.mode == "memory-first" else {"cache_size": 1},
             sync_writes=self._sync,
             flush_interval=self._flush_interval,
         )

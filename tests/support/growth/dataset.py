@@ -56,7 +56,9 @@ class Dataset:
         self._store = Store(mode, self.directory / "data", backend)
         self._store.verified = False
         self._profile, self.cleanup, self.n = None, ExitStack(), size // 2
-        self.db = self._store.open(**{} if cold else {"cache_size": 100})
+        self.db = self._store.open(
+            **{"cache_size": 100} if mode == "persistent" and not cold else {}
+        )
         self.db.create_collection("other").put("a", {})
         self._fill_users()
         if "atomic" not in backend.lacks:

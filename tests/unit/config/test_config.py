@@ -1,8 +1,15 @@
 """Settings: the default storage mode, validation errors, and the values passed to the engine."""
 
+import asyncio
+import copy
+import dataclasses
+import os
+import pickle
+
 import pytest
 
 import velocity
+import velocity.aio
 from velocity import Config, ConfigError, StorageMode
 
 
@@ -38,16 +45,86 @@ INVALID = [
     ({"zzz": 5}, "unknown setting 'zzz': expected one of data_dir, storage_mode"),
     ({"flush_interval": 1e300}, "flush_interval"),
     ({"cache_size": 1e300}, "cache_size"),
+    ({"data_dir": "d", "cache_size": 16 << 20}, r"is in MiB.*got 16777216 \(16 TiB\).*'64MB'"),
+    ({"data_dir": "d", "storage_mode": "memory-first", "cache_size": 100}, "'hybrid' or 'pers"),
+    ({"data_dir": "d", "max_memory": "1GB", "cache_size": "16MB"}, "use only max_memory"),
+    ({"data_dir": None}, "data_dir must be a path.*':memory:'"),
+    ({"data_dir": None, "max_memory": "1GB"}, "data_dir must be a path.*':memory:'"),
+    ({"data_dir": ""}, "data_dir must be a non-empty path"),
 ]
 
 
 @pytest.mark.parametrize(("settings", "message"), INVALID, ids=lambda value: str(value)[:40])
-def test_invalid_settings_are_rejected(settings, message):
+def test_invalid_settings_are_rejected(settings, message, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
     for make in (lambda: Config(**settings), lambda: Config.from_dict(settings)):
         with pytest.raises(ConfigError, match=message):
             make()
     with pytest.raises(ConfigError, match=message):
         velocity.open(**settings)
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_asyncio_rejects_a_missing_path():
+    async def main():
+        await velocity.aio.open(None)
+
+    with pytest.raises(ConfigError, match="':memory:'"):
+        asyncio.run(main())
+
+
+IN_MEMORY = [
+    {"data_dir": ":memory:"},
+    {"storage_mode": "memory-only"},
+    {"evict": True, "max_memory": "8MB"},
+]
+
+
+@pytest.mark.parametrize("settings", IN_MEMORY, ids=str)
+def test_an_in_memory_database_can_be_requested(settings):
+    assert Config.from_dict(settings) == Config(**{"data_dir": None} | settings)
+    assert Config.from_dict(settings).storage_mode is StorageMode.MEMORY_ONLY
+
+
+@pytest.mark.parametrize("text", ["", "# data_dir = 'd'\nslow_query = 1\n"])
+def test_a_config_file_requires_a_data_dir(tmp_path, text):
+    (path := tmp_path / "app.toml").write_text(text, encoding="utf-8")
+    with pytest.raises(ConfigError, match=r"app\.toml: data_dir must be a path.*':memory:'"):
+        Config.from_file(path)
+    assert Config.from_file(path, data_dir="d").data_dir == "d"
+
+
+@pytest.mark.parametrize(
+    "config",
+    [
+        Config(),
+        Config("d"),
+        Config("d", read_only=True),
+        Config("d", read_only=True, cache_size=100),
+    ],
+    ids=["memory", "directory", "reader", "limited reader"],
+)
+def test_copies_have_the_same_effect(config):
+    for other in (copy.deepcopy(config), pickle.loads(pickle.dumps(config))):
+        for each in (other, copy.replace(other), Config.from_dict(dataclasses.asdict(other))):
+            assert each == config and each._engine_settings() == config._engine_settings()
+
+
+def test_cache_size_applies_without_a_storage_mode():
+    assert Config("d", cache_size="16MB").storage_mode is StorageMode.PERSISTENT
+    for settings in ({}, {"read_only": True}):
+        assert Config("d", cache_size=100, **settings)._engine_settings()["cache_size"] == 100 << 20
+
+
+def test_cache_size_limits_an_in_memory_database():
+    assert Config(cache_size=100, max_memory="4MB").max_memory == 4 << 20
+    with velocity.open(cache_size="4MB") as db, pytest.raises(velocity.MemoryLimitError):
+        db.create_collection("users").put_many((str(n), {"x": "x" * 1000}) for n in range(5000))
+
+
+def test_a_reader_cannot_have_a_limit_that_the_owner_in_its_process_lacks(tmp_path):
+    with velocity.open(tmp_path), pytest.raises(ConfigError, match=r"cache_size=None \(req.* 100"):
+        velocity.open(tmp_path, read_only=True, cache_size=100)
 
 
 def test_setting_names_must_be_strings():
@@ -95,7 +172,6 @@ SIZES = {
     "2GiB": 2048,
     "512k": 0.5,
     "1.5 gb": 1536,
-    "1TB": 1 << 20,
     "1048576B": 1,
 }
 
@@ -104,6 +180,13 @@ SIZES = {
 def test_sizes_with_units(text):
     assert Config("d", cache_size=text).cache_size == SIZES[text]
     assert Config("d", max_memory=text).max_memory == int(SIZES[text] * 2**20)
+
+
+def test_a_size_string_may_exceed_the_memory():
+    config = Config("d", cache_size="1000TB")
+    assert config.cache_size * 2**20 == os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
+    assert copy.replace(config, timeout=1).cache_size == config.cache_size
+    assert Config("d", max_memory="1000TB").max_memory == 1000 << 40
 
 
 @pytest.mark.parametrize("text", ["64", "MB", "-1MB", "64 parsecs", "", "0MB", "1e3MB"])

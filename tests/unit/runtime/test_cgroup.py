@@ -116,11 +116,11 @@ def test_writes_that_the_caller_cannot_divide_are_not_refused(enter):
             assert client["pages"].update_where({}, {"seen": True}) == 1
 
 
-def test_handles_that_agree_outside_a_container_also_agree_inside(enter, tmp_path):
+def test_a_cache_size_of_100_is_not_the_default_of_a_container(enter, tmp_path):
     enter({"memory.max": 256})
-    with velocity.open(tmp_path / "data"), velocity.open(tmp_path / "data", cache_size=100):
+    with velocity.open(tmp_path / "data", storage_mode="persistent"):
         with pytest.raises(velocity.VelocityError, match="cache_size=32"):
-            velocity.open(tmp_path / "data", cache_size=50)
+            velocity.open(tmp_path / "data", cache_size=100)
 
 
 def test_defaults_are_not_stored(enter, tmp_path):

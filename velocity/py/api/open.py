@@ -7,7 +7,14 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from velocity.py.api.database import VelocityDB
-from velocity.py.config.settings import _BY_DIRECTORY, CACHE_SIZE, HISTORY_AGE, HISTORY_SIZE, Config
+from velocity.py.config.settings import (
+    _BY_DIRECTORY,
+    _NO_DIRECTORY,
+    CACHE_SIZE,
+    HISTORY_AGE,
+    HISTORY_SIZE,
+    Config,
+)
 from velocity.py.records.enums import Consistency, ModeName, StorageMode
 
 if TYPE_CHECKING:
@@ -17,7 +24,7 @@ if TYPE_CHECKING:
 
 # The parameters are those of Config, repeated so that editors can show them.
 def open(
-    data_dir: str | bytes | os.PathLike[str] | None = None,
+    data_dir: str | bytes | os.PathLike[str] | None = _NO_DIRECTORY,
     *,
     storage_mode: StorageMode | ModeName = _BY_DIRECTORY,
     default_consistency: Consistency | str | None = None,
@@ -48,13 +55,15 @@ def open(
     """Open or create a database. Without `data_dir`, it is kept in memory.
 
     Args:
-        data_dir: The data directory. None or `":memory:"` keeps all data in memory.
+        data_dir: The data directory, or `":memory:"` to keep all data in memory. None, as from an
+            unset environment variable, is an error without `"memory-only"` or `evict=True`.
         storage_mode: `"memory-only"`, `"memory-first"`, `"hybrid"` or `"persistent"`. The default
-            is `"memory-first"` with a data directory, and `"memory-only"` without one. `"hybrid"`
-            reloads its cache after a restart, and `"persistent"` starts it empty.
+            is `"memory-first"` with a data directory, and `"memory-only"` without one. A
+            `cache_size` selects `"persistent"`, whose cache starts empty. `"hybrid"` reloads it.
         default_consistency: The consistency level of new collections that do not specify one. None
             means `"strong"` in a cluster, and `"local"` elsewhere.
         cache_size: The cache of `hybrid`, `persistent` and `read_only`, in MiB or as `"2GiB"`.
+            In an in-memory database, it sets `max_memory`.
         max_memory: The memory limit of `memory-only` and `memory-first`, in bytes or as `"64MB"`.
         evict: In an in-memory database, evict the least used documents at `max_memory`.
         sync_writes: Return from a write only after fsync, so that it survives a power failure.

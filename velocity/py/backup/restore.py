@@ -43,7 +43,13 @@ from velocity.py.backup.create import (
 from velocity.py.backup.verify import verify
 from velocity.py.config.values import path_setting
 from velocity.py.platform.cgroup import budget
-from velocity.py.runtime.files import (inherit_permissions, retry_interrupted, sync_directory, sync_file, visible_entries)
+from velocity.py.runtime.files import (
+    inherit_permissions,
+    retry_interrupted,
+    sync_directory,
+    sync_file,
+    visible_entries,
+)
 from velocity.py.runtime.sequence_base import create_sequence_base
 from velocity.py.values.clock import fixed_time
 

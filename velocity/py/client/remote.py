@@ -76,10 +76,17 @@ class RemoteBackend(RpcBackend):
 
     @property
     def config(self) -> Config:
+        return self.server_config()
+
+    def server_config(self) -> Config:
         settings = known_fields(Config, self.call("config", None, True))
         if "cluster" in settings:
             settings["cluster"] = known_fields(ClusterConfig, settings["cluster"])
-        return Config(**settings)
+        cache_size = settings.pop("cache_size")  # a default, or for the server's machine
+        config = Config(**settings)
+        if config.storage_mode.bounded or config.read_only:
+            vars(config)["cache_size"] = cache_size
+        return config
 
     @property
     def closed(self) -> bool:

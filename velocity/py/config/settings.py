@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from velocity._core.errors import ConfigError
 from velocity._core.foreign import plain
 from velocity._core.suggestions import similar, unknown_name_error
-from velocity.py.config.values import path_setting, reject, size_of
+from velocity.py.config.values import path_setting, reject, shown, size_of
 from velocity.py.records.enums import Consistency, ModeName, StorageMode, choices
 from velocity.py.records.frozen import frozen_dataclass
 from velocity.py.runtime.deferred import Deferred
@@ -38,10 +38,7 @@ HISTORY_AGE = 86_400.0  # seconds
 HISTORY_AGE_MAX = 1e9  # larger ages are clamped
 # Seconds for which a client may cache a collection's handle by name. A drop waits that long.
 NAME_LEASE = 0.01
-MEGABYTES_MAX = 1 << 43  # more would overflow the core's byte counts
-CACHE_SIZE_MAX = 1 << 50  # bytes; larger sizes are clamped
 IN_MEMORY = ":memory:"  # the conventional name of an in-memory database
-_PATH_OR_NONE = "a path, or None for an in-memory database"
 
 
 class _Default(int):
@@ -108,14 +105,21 @@ def _integer(name: str, value: object, maximum: int, allowed: str, minimum: int 
 
 
 def _cache_size(value: object) -> float:
-    """Return the cache size in MiB."""
-    if value is CACHE_SIZE:
-        return cgroup.budget(CACHE_SIZE * MEGABYTE, 8) // MEGABYTE
-    allowed = "a positive number of MiB (at most 2**43) or a string such as '64MB'"
-    size = size_of(value) if isinstance(value, str) else None
-    if size is not None:
-        value = size // MEGABYTE if size % MEGABYTE == 0 else size / MEGABYTE
-    return _number("cache_size", value, MEGABYTES_MAX, allowed)
+    """Return the cache size in MiB. The default stays a `_Default`, also in a copy of a Config."""
+    if isinstance(value, _Default):
+        return _Default(cgroup.budget(CACHE_SIZE * MEGABYTE, 8) // MEGABYTE)
+    memory = cgroup.machine_memory()
+    if isinstance(value, str) and (size := size_of(value)):
+        size = min(size, memory)
+        return size // MEGABYTE if size % MEGABYTE == 0 else size / MEGABYTE
+    allowed = "a positive number of MiB or a string such as '64MB'"
+    megabytes = _number("cache_size", value, sys.maxsize, allowed)
+    if megabytes * MEGABYTE > memory:
+        raise ConfigError(
+            f"cache_size is in MiB, and must be at most this machine's {shown(memory)} of memory, "
+            f"got {megabytes!r} ({shown(megabytes * MEGABYTE)}). Pass a size string such as '64MB'"
+        )
+    return megabytes
 
 
 def _memory_limit(name: str, value: object) -> int | None:
@@ -154,7 +158,9 @@ def seconds_setting(name: str, value: object) -> float:
 
 
 def _directory(value: object) -> str | None:
-    return None if value is None else path_setting("data_dir", value, _PATH_OR_NONE)
+    if value is None or value is _NO_DIRECTORY:
+        return None
+    return path_setting("data_dir", value, f"a path, or {IN_MEMORY!r} for an in-memory database")
 
 
 def _is_memory(directory: str | None, mode: object) -> bool:
@@ -187,14 +193,18 @@ def read_settings(path: str) -> dict[str, Any]:
         raise ConfigError(f"{path}: invalid TOML: {error}") from error
 
 
-class _ByDirectory:
-    """The default of storage_mode. Distinct from None, which is invalid."""
+class _Omitted:
+    """The default of a setting for which None is a mistake."""
+
+    def __init__(self, description: str) -> None:
+        self._description = description
 
     def __repr__(self) -> str:
-        return "memory-first, or memory-only without a data_dir"
+        return self._description
 
 
-_BY_DIRECTORY: Any = _ByDirectory()
+_NO_DIRECTORY: Any = _Omitted(repr(IN_MEMORY))
+_BY_DIRECTORY: Any = _Omitted("memory-first, or memory-only without a data_dir")
 
 
 @frozen_dataclass
@@ -205,18 +215,21 @@ class Config:
     are powers of 1,024, so `MB` and `MiB` are the same.
 
     Args:
-        data_dir: Path of the data directory, which is created if it does not exist. `":memory:"` is
-            the same as `None`, and a leading `~` is the home directory, unless a directory of that
-            name exists. Default: `None`, an in-memory database.
+        data_dir: Path of the data directory, which is created if it does not exist. `":memory:"`
+            means an in-memory database, and a leading `~` the home directory, unless a directory of
+            that name exists. `None` requires `"memory-only"` or `evict=True`. Default: an
+            in-memory database, for which the attribute is `None`.
         storage_mode: `"memory-only"`, `"memory-first"`, `"hybrid"` or `"persistent"`, or a
-            `StorageMode`. Default: `"memory-first"` with a `data_dir`, otherwise `"memory-only"`.
+            `StorageMode`. Default: `"memory-only"` without a `data_dir`, `"persistent"` for a
+            writer with a `cache_size`, otherwise `"memory-first"`.
             `"hybrid"` reloads its cache after a restart, and `"persistent"` starts it empty.
         default_consistency: Consistency level of collections that are created without one:
             `"local"`, `"eventual"`, `"quorum"` or `"strong"`, or a `Consistency`. Default:
             `None`, which means `"strong"` in a cluster and `"local"` elsewhere.
-        cache_size: Size of the document cache in `hybrid` and `persistent` mode, in MiB or as
-            a size string. Default: 100, or 1/8 of a container's memory limit if that is less.
-            Any other value also limits the cache of a read-only process in `memory-first` mode.
+        cache_size: Size of the document cache, in MiB or as a size string, which is reduced to the
+            machine's memory. In `memory-only` mode it sets `max_memory`, and in `memory-first` mode
+            only a read-only process has a cache. Default: 100 in `hybrid` and `persistent` mode, or
+            1/8 of a container's memory limit if that is less.
         max_memory: Memory limit in `memory-only` and `memory-first` mode, in bytes or as a size
             string. A write that would exceed it raises `MemoryLimitError`. Default: `None`, no
             limit.
@@ -301,7 +314,7 @@ class Config:
     def __init__(
         self,
         /,  # so that a setting named "self" is rejected as unknown
-        data_dir: str | bytes | os.PathLike[str] | None = None,
+        data_dir: str | bytes | os.PathLike[str] | None = _NO_DIRECTORY,
         *,
         storage_mode: StorageMode | ModeName = _BY_DIRECTORY,
         default_consistency: Consistency | str | None = None,
@@ -339,9 +352,18 @@ class Config:
         on_disk = sync_writes or read_only or not create  # these imply a directory
         if _is_memory(directory, storage_mode) and not on_disk:
             directory = None
-        if storage_mode is _BY_DIRECTORY:
-            storage_mode = StorageMode.MEMORY_FIRST if directory else StorageMode.MEMORY_ONLY
-        mode = _enum(StorageMode, "storage_mode", storage_mode)
+        cache_size, max_memory = _cache_size(cache_size), _memory_limit("max_memory", max_memory)
+        limits_cache = not isinstance(cache_size, _Default)
+        if storage_mode is not _BY_DIRECTORY:
+            mode = _enum(StorageMode, "storage_mode", storage_mode)
+        elif directory is None:
+            mode = StorageMode.MEMORY_ONLY
+        elif limits_cache and not read_only and max_memory is None:
+            mode = StorageMode.PERSISTENT
+        else:
+            mode = StorageMode.MEMORY_FIRST
+        if limits_cache and not mode.durable:  # the cache is the entire database
+            max_memory = min(math.ceil(cache_size * MEGABYTE), max_memory or sys.maxsize)
         if default_consistency is not None:
             default_consistency = consistency_setting("default_consistency", default_consistency)
         if replication_factor is not None:
@@ -358,8 +380,8 @@ class Config:
             "data_dir": directory,
             "storage_mode": mode,
             "default_consistency": default_consistency,
-            "cache_size": _cache_size(cache_size),
-            "max_memory": _memory_limit("max_memory", max_memory),
+            "cache_size": cache_size,
+            "max_memory": max_memory,
             "evict": flag_setting("evict", evict),
             "sync_writes": flag_setting("sync_writes", sync_writes),
             "flush_interval": _number(
@@ -389,6 +411,11 @@ class Config:
         for name, value in settings.items():
             object.__setattr__(self, name, value)
         self._check_combinations()
+        if data_dir is None and storage_mode is _BY_DIRECTORY and not evict:
+            raise ConfigError(
+                "data_dir must be a path, got none. For a database that saves nothing, set it to "
+                f"{IN_MEMORY!r}"
+            )
 
     def _check_combinations(self) -> None:
         """Check the combinations of settings that each mode requires or excludes."""
@@ -421,12 +448,17 @@ class Config:
             )
 
     def _check_memory_limit(self) -> None:
-        """Check `max_memory` and `evict`."""
+        """Check `max_memory`, `cache_size` and `evict`."""
         mode = self.storage_mode
         if self.max_memory is not None and mode.bounded:
             raise ConfigError(
                 f"max_memory must be None for storage_mode {mode.value!r}, got {self.max_memory}. "
                 "Use cache_size to limit memory in this mode"
+            )
+        if self._cache_limit and mode is StorageMode.MEMORY_FIRST and not self.read_only:
+            raise ConfigError(
+                "cache_size requires storage_mode 'hybrid' or 'persistent', got 'memory-first', "
+                "which keeps all documents in memory. Choose one of those, or use only max_memory"
             )
         if self.evict and mode.durable:
             raise ConfigError(
@@ -437,12 +469,22 @@ class Config:
         if self.evict and self.max_memory is None:
             raise ConfigError("evict=True requires max_memory, such as max_memory='64MB'")
 
+    @property
+    def _has_cache_size(self) -> bool:
+        return not isinstance(self.cache_size, _Default)
+
+    @property
+    def _cache_limit(self) -> float | None:
+        """`cache_size`, or None if that is the default and the mode has no use for it."""
+        return self.cache_size if self._has_cache_size or self.storage_mode.bounded else None
+
     @classmethod
     def from_dict(cls, settings: Mapping[str, Any]) -> Config:
         """Create a `Config` from a dict.
 
         Args:
-            settings: Values by setting name. All settings are optional.
+            settings: Values by setting name. `data_dir` is required, unless they specify
+                `"memory-only"` or `evict`.
 
         Raises:
             ConfigError: A setting is unknown or invalid, or conflicts with another.
@@ -452,11 +494,11 @@ class Config:
         invalid = [name for name in settings if not isinstance(name, str)]
         if invalid:
             raise ConfigError(f"setting names must be strings, got {invalid[0]!r:.80}")
-        return cls(**settings)
+        return cls(**{"data_dir": None, **settings})
 
     @classmethod
     def from_file(cls, path: str | os.PathLike[str], **overrides: Any) -> Config:
-        """Create a `Config` from a TOML file.
+        """Create a `Config` from a TOML file, which has the settings of `from_dict`.
 
         Args:
             path: The file. A relative `data_dir` in it is relative to the working directory.
@@ -475,9 +517,8 @@ class Config:
     def _engine_settings(self) -> dict[str, Any]:
         """Return the settings as keyword arguments for the storage engine. For internal use."""
         bounded = self.storage_mode.bounded or self.read_only  # read_only caches what it reads
-        cache_size = min(int(self.cache_size * MEGABYTE), CACHE_SIZE_MAX)
-        if not self.storage_mode.bounded and self.cache_size == CACHE_SIZE:
-            cache_size = cgroup.memory_limit() // 8  # 0 is unlimited
+        limit = self._cache_limit
+        cache_size = int(limit * MEGABYTE) if limit else cgroup.memory_limit() // 8  # 0: unlimited
         has_no_limit = self.storage_mode.durable and not bounded and self.max_memory is None
         container_limit = cgroup.memory_limit() if has_no_limit else 0
         return {

@@ -5,7 +5,6 @@ import re
 from typing import NoReturn
 
 from velocity._core.errors import ConfigError
-from velocity._core.loggers import logger
 
 _UNITS = "BKMGT"
 _SIZE = r"(?i)\s*(\d+(?:\.\d+)?)\s*(?:([KMGT])I?B?|B)\s*"
@@ -29,25 +28,6 @@ def shown(size: float) -> str:
         size /= 1024
         power += 1
     return f"{size:,.4g} {_UNITS[power]}{'iB' if power else ''}"
-
-
-def warn_of_unit(name: str, value: float, unit: str, size: float) -> None:
-    """Log a warning if a number exceeds the machine's memory, which suggests the wrong unit."""
-    try:
-        memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
-    except OSError, ValueError:  # the memory size is unavailable
-        return
-    if size > memory > 0:
-        logger.warning(
-            "%s=%r is in %s, so it means %s, but this machine has only %s of memory. "
-            'To specify the unit, pass a string such as %s="64MB"',
-            name,
-            value,
-            unit,
-            shown(size),
-            shown(memory),
-            name,
-        )
 
 
 def reject(name: str, value: object, allowed: str) -> NoReturn:

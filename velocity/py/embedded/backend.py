@@ -25,7 +25,7 @@ from velocity.py.api.backend import Admin, Backend, BackendSnapshot, Capabilitie
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.handles import ProxyCollection
-from velocity.py.config.settings import CACHE_SIZE, MEGABYTE, NAME_LEASE, Config
+from velocity.py.config.settings import MEGABYTE, NAME_LEASE, Config
 from velocity.py.embedded import evolve, indexes
 from velocity.py.embedded.collection import EmbeddedCollection, direct
 from velocity.py.embedded.copies import reject_copy_name
@@ -131,7 +131,7 @@ class EmbeddedBackend(Backend):
         """The resources of each step of a read. They follow the cache and the container."""
         config = self._config
         memory = (memory_limit() or machine_memory()) // WORKSPACE_DIVISOR
-        if config.storage_mode.bounded or config.max_memory or config.cache_size != CACHE_SIZE:
+        if config._cache_limit or config.max_memory:
             of_cache = int(config.cache_size * MEGABYTE) // 2
             memory = min(memory, of_cache) if memory_limit() else of_cache
         has_files = config.storage_mode is not StorageMode.MEMORY_ONLY

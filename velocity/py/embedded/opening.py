@@ -14,7 +14,6 @@ import time
 import weakref
 from collections import deque
 from contextlib import suppress
-from enum import Enum
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import (
@@ -38,8 +37,9 @@ from velocity._core.errors import (
 from velocity._core.interrupts import reraise_interrupt
 from velocity._core.loggers import logger
 from velocity.py.api.writes.attempts import Attempts
-from velocity.py.config.settings import CACHE_SIZE, MEGABYTE, Config
-from velocity.py.config.values import shown, warn_of_unit
+from velocity.py.config.comparison import differences, passed
+from velocity.py.config.settings import Config
+from velocity.py.config.values import shown
 from velocity.py.embedded.copies import drop_copies
 from velocity.py.embedded.evolve import make_ready
 from velocity.py.embedded.indexes import build_all
@@ -262,29 +262,16 @@ def _check_same_settings(current: Config, requested: Config) -> None:
 
     A read-only handle inherits those that it leaves at their defaults.
     """
-    defaults, ignored = Config(requested.data_dir), set(PER_HANDLE)
-    if {current.cache_size, requested.cache_size} == {CACHE_SIZE, defaults.cache_size}:
-        ignored.add("cache_size")  # they differ only in a small container
-    other = [
-        f"{name}={_shown(current, name)} (requested {_shown(requested, name)})"
-        for name in Config.__annotations__
-        if name not in ignored
-        and getattr(current, name) != getattr(requested, name)
-        and (not requested.read_only or getattr(requested, name) != getattr(defaults, name))
-    ]
-    if other:
+    names = [name for name in Config.__annotations__ if name not in PER_HANDLE]
+    if requested.read_only:
+        names = passed(requested, names)
+    if other := differences(current, requested, names):
         raise OtherSettingsError(
-            f"{requested.data_dir} is already open in this process with {', '.join(other)}. Use "
+            f"{requested.data_dir} is already open in this process with {other}. Use "
             f"the same settings, or close the other handles. {HANDLES_KEEP_OPEN}. If a notebook's "
             "output history still refers to one, run %reset out or restart the kernel",
             os.getpid(),
         )
-
-
-def _shown(config: Config, name: str) -> str:
-    """Return a setting's value as a caller would write it."""
-    value = getattr(config, name)
-    return repr(value.value if isinstance(value, Enum) else value)
 
 
 def _open_waiting(config: Config, entry: _Directory) -> OpenEngine:
@@ -301,8 +288,6 @@ def _open_waiting(config: Config, entry: _Directory) -> OpenEngine:
 
 
 def _open_engine(config: Config, entry: _Directory) -> OpenEngine:
-    warn_of_unit("cache_size", config.cache_size, "MiB", config.cache_size * MEGABYTE)
-    warn_of_unit("max_memory", config.max_memory or 0, "bytes", config.max_memory or 0)
     started = time.monotonic()
     set_memory_limit(memory_limit(), limited_groups())
     engine = OpenEngine(**config._engine_settings())

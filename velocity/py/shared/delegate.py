@@ -198,4 +198,6 @@ def owner_settings(config: Config) -> dict[str, Any]:
     """Return the settings that another process needs, in the types of JSON."""
     names = [each.name for each in fields(config) if each.name not in NOT_PASSED]
     settings = {name: getattr(config, name) for name in names}
+    if not config._has_cache_size:
+        del settings["cache_size"]
     return dict(json.loads(json.dumps(settings, default=lambda enum: enum.value)))

@@ -6,8 +6,9 @@ import time
 from collections.abc import Iterator
 from contextvars import ContextVar
 
-from velocity._core.errors import DatabaseLockedError, StorageError, VelocityError
+from velocity._core.errors import ConfigError, DatabaseLockedError, StorageError, VelocityError
 from velocity.py.api.backend import Backend
+from velocity.py.config.comparison import differences, passed
 from velocity.py.config.settings import Config
 from velocity.py.embedded.opening import OtherSettingsError
 from velocity.py.shared.fork import OwnerBackend
@@ -17,6 +18,11 @@ from velocity.py.shared.servable import ServableClient
 
 # Seconds for which a denied open is retried: another user's new file gets its group a moment later.
 PERMISSION_WAIT = 0.25
+# The limits that only the owner can apply.
+OWNER_LIMITS = (
+    "cache_size", "max_memory", "flush_interval", "history_size", "history_age", "query_memory",
+    "query_timeout", "slow_query",
+)  # fmt: skip
 
 _clients_only = ContextVar("clients_only", default=False)
 
@@ -53,7 +59,7 @@ def _open_client(config: Config) -> Backend:
         pool.close()
         raise
     pool.keep(reached)
-    return ServableClient(config, pool)
+    return _with_same_limits(ServableClient(config, pool))
 
 
 def _open_owner_or_client(config: Config) -> Backend:
@@ -69,7 +75,23 @@ def _open_owner_or_client(config: Config) -> Backend:
         pool = SharedPool(anchored(config))
         if (connection := pool.join(end)) is not None:
             pool.keep(connection)
-            return SharedBackend(config, pool)
+            return _with_same_limits(SharedBackend(config, pool))
         if time.monotonic() >= end:
             raise pool.unreachable(locked)
         time.sleep(PAUSE)
+
+
+def _with_same_limits(client: SharedBackend) -> Backend:
+    """Close the client and raise ConfigError, unless the owner has the limits that it passed."""
+    config = client.config
+    try:
+        names = passed(config, OWNER_LIMITS)
+        if names and (other := differences(client.server_config(), config, names)):
+            raise ConfigError(
+                f"{config.data_dir}: the process that owns the data directory has {other}. Use "
+                "the same settings in every process"
+            )
+    except BaseException:
+        client.close()
+        raise
+    return client
