@@ -48,8 +48,8 @@ INVALID = [
     ({"data_dir": "d", "cache_size": 16 << 20}, r"is in MiB.*got 16777216 \(16 TiB\).*'64MB'"),
     ({"data_dir": "d", "storage_mode": "memory-first", "cache_size": 100}, "'hybrid' or 'pers"),
     ({"data_dir": "d", "max_memory": "1GB", "cache_size": "16MB"}, "use only max_memory"),
-    ({"data_dir": None}, "data_dir must be a path.*':memory:'"),
-    ({"data_dir": None, "max_memory": "1GB"}, "data_dir must be a path.*':memory:'"),
+    ({"data_dir": None}, "data_dir is not set.*':memory:'"),
+    ({"data_dir": None, "max_memory": "1GB"}, "data_dir is not set.*':memory:'"),
     ({"data_dir": ""}, "data_dir must be a non-empty path"),
 ]
 
@@ -89,7 +89,7 @@ def test_an_in_memory_database_can_be_requested(settings):
 @pytest.mark.parametrize("text", ["", "# data_dir = 'd'\nslow_query = 1\n"])
 def test_a_config_file_requires_a_data_dir(tmp_path, text):
     (path := tmp_path / "app.toml").write_text(text, encoding="utf-8")
-    with pytest.raises(ConfigError, match=r"app\.toml: data_dir must be a path.*':memory:'"):
+    with pytest.raises(ConfigError, match=r"app\.toml: data_dir is not set.*':memory:'"):
         Config.from_file(path)
     assert Config.from_file(path, data_dir="d").data_dir == "d"
 

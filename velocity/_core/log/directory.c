@@ -96,8 +96,8 @@ vel_status directory_sync_name(const vel_directory *d, vel_error *error) {
     return sync_opened(d->fd, "..", parent, error);
 }
 
-/* A subdirectory of a data directory gets its group and mode, and any other directory is shared only
- * by a setgid parent. When running as root, a new directory also gets the owner of its parent. */
+/* A subdirectory of a data directory gets its group and mode, and any other directory is shared
+ * only by a setgid parent. When running as root, a new directory also gets its parent's owner. */
 static void inherit_access(const char *path, const char *parent) {
     struct stat st;
     if (RETRY_INTERRUPTED(stat(parent, &st)) < 0) return;

@@ -39,6 +39,7 @@ HISTORY_AGE_MAX = 1e9  # larger ages are clamped
 # Seconds for which a client may cache a collection's handle by name. A drop waits that long.
 NAME_LEASE = 0.01
 IN_MEMORY = ":memory:"  # the conventional name of an in-memory database
+_NO_PATH = f"data_dir is not set. Set it to a path, or to {IN_MEMORY!r} to save nothing"
 
 
 class _Default(int):
@@ -169,6 +170,14 @@ def _is_memory(directory: str | None, mode: object) -> bool:
     return directory == IN_MEMORY and mode_allows and not os.path.lexists(directory)
 
 
+def _storage_mode(value: object, directory: str | None, needs_cache: bool) -> StorageMode:
+    if value is not _BY_DIRECTORY:
+        return _enum(StorageMode, "storage_mode", value)
+    if directory is None:
+        return StorageMode.MEMORY_ONLY
+    return StorageMode.PERSISTENT if needs_cache else StorageMode.MEMORY_FIRST
+
+
 def consistency_setting(name: str, value: object) -> Consistency:
     """Convert an enum or a string to a level. Raises ConfigError for the setting `name`."""
     return _enum(Consistency, name, value)
@@ -221,8 +230,8 @@ class Config:
             in-memory database, for which the attribute is `None`.
         storage_mode: `"memory-only"`, `"memory-first"`, `"hybrid"` or `"persistent"`, or a
             `StorageMode`. Default: `"memory-only"` without a `data_dir`, `"persistent"` for a
-            writer with a `cache_size`, otherwise `"memory-first"`.
-            `"hybrid"` reloads its cache after a restart, and `"persistent"` starts it empty.
+            writer with a `cache_size`, otherwise `"memory-first"`. `"hybrid"` reloads its cache
+            after a restart, and `"persistent"` starts it empty.
         default_consistency: Consistency level of collections that are created without one:
             `"local"`, `"eventual"`, `"quorum"` or `"strong"`, or a `Consistency`. Default:
             `None`, which means `"strong"` in a cluster and `"local"` elsewhere.
@@ -354,14 +363,8 @@ class Config:
             directory = None
         cache_size, max_memory = _cache_size(cache_size), _memory_limit("max_memory", max_memory)
         limits_cache = not isinstance(cache_size, _Default)
-        if storage_mode is not _BY_DIRECTORY:
-            mode = _enum(StorageMode, "storage_mode", storage_mode)
-        elif directory is None:
-            mode = StorageMode.MEMORY_ONLY
-        elif limits_cache and not read_only and max_memory is None:
-            mode = StorageMode.PERSISTENT
-        else:
-            mode = StorageMode.MEMORY_FIRST
+        needs_cache = limits_cache and not read_only and max_memory is None
+        mode = _storage_mode(storage_mode, directory, needs_cache)
         if limits_cache and not mode.durable:  # the cache is the entire database
             max_memory = min(math.ceil(cache_size * MEGABYTE), max_memory or sys.maxsize)
         if default_consistency is not None:
@@ -412,10 +415,7 @@ class Config:
             object.__setattr__(self, name, value)
         self._check_combinations()
         if data_dir is None and storage_mode is _BY_DIRECTORY and not evict:
-            raise ConfigError(
-                "data_dir must be a path, got none. For a database that saves nothing, set it to "
-                f"{IN_MEMORY!r}"
-            )
+            raise ConfigError(_NO_PATH)
 
     def _check_combinations(self) -> None:
         """Check the combinations of settings that each mode requires or excludes."""

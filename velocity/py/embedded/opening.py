@@ -37,7 +37,6 @@ from velocity._core.errors import (
 from velocity._core.interrupts import reraise_interrupt
 from velocity._core.loggers import logger
 from velocity.py.api.writes.attempts import Attempts
-from velocity.py.config.comparison import differences, passed
 from velocity.py.config.settings import Config
 from velocity.py.config.values import shown
 from velocity.py.embedded.copies import drop_copies
@@ -262,6 +261,8 @@ def _check_same_settings(current: Config, requested: Config) -> None:
 
     A read-only handle inherits those that it leaves at their defaults.
     """
+    from velocity.py.config.comparison import differences, passed  # not on every start
+
     names = [name for name in Config.__annotations__ if name not in PER_HANDLE]
     if requested.read_only:
         names = passed(requested, names)
