@@ -10,6 +10,7 @@ from decimal import Decimal
 import pytest
 
 import velocity
+from support.blocks import outside
 from support.threads import run_threads
 from support.waiting import DEADLINE
 
@@ -72,26 +73,12 @@ def test_writing_back_overwrites_a_change(users):
     assert users["ada"]["n"] == 0
 
 
-@pytest.mark.filterwarnings("ignore::velocity.UsageWarning")
-def test_only_calls_on_tx_are_rolled_back(db, users):
-    queue = db.queue("mail")
-    with db.transaction() as tx:
-        tx.put("users", "inside", {})
-        tx.enqueue(queue, "inside")
-        users.put("outside", {})
-        queue.put("outside")
-        tx.rollback()
-    assert list(users) == ["ada", "outside"]
-    assert [job.body for job in queue.list()] == ["outside"]
-
-
-@pytest.mark.filterwarnings("ignore::velocity.UsageWarning")
 def test_a_write_that_is_rolled_back_is_never_visible(db, users):
     def work(_):
         for _ in range(10):
             with db.transaction() as tx:
                 tx.put("users", "inside", {})
-                users.put("outside", {})
+                outside(users.put, "outside", {})
                 assert "inside" not in users
                 tx.rollback()
 
@@ -112,14 +99,13 @@ def test_a_job_returns_after_its_lease(db):
         assert second.id == first.id
 
 
-@pytest.mark.filterwarnings("ignore::velocity.UsageWarning")
 def test_a_conflict_repeats_the_function(db, users):
     seen = []
 
     def read(tx):
         seen.append(tx.get("users", "ada")["n"])
         if seen == [0]:
-            users.update("ada", {"n": 1})
+            outside(users.update, "ada", {"n": 1})
 
     db.run_transaction(read)
     assert seen == [0, 1]

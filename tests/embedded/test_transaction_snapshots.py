@@ -3,6 +3,7 @@
 import pytest
 
 import velocity
+from support.blocks import outside
 
 IDS = [f"d{n:04}" for n in range(1000)]
 
@@ -23,9 +24,9 @@ def test_a_revoked_snapshot_continues_live_and_is_validated(reverse, is_changed)
         scan = tx.scan("c", reverse=reverse)
         found = [next(scan)]
         if not calls or (len(calls) == 1 and is_changed):
-            db["c"].update_where({}, {"$inc": {"n": 1}})
+            outside(db["c"].update_where, {}, {"$inc": {"n": 1}})
         if len(calls) == 1:
-            revoke()
+            outside(revoke)
         found += scan
         calls.append([each.id for each in found])
         return {each["n"] for each in found}

@@ -13,6 +13,7 @@ from huey import Huey, chord, crontab, signals
 from huey.exceptions import HueyException, ResultTimeout, TaskException, TaskLockedException
 
 import velocity
+from support.blocks import outside
 from support.queues import BRIEF, HOUR, counted
 from support.waiting import DEADLINE, attempts, eventually
 from velocity.huey import VelocityHuey, VelocityStorage
@@ -231,7 +232,7 @@ def deposit_task(huey, during=echo, after=echo, **options):
         with db.transaction() as tx:
             tx.update("accounts", "ada", {"$inc": {"credit": 1}})
             tx.done(task.receipt)
-            during()
+            outside(during)
         after()
         return "deposited"
 

@@ -11,6 +11,7 @@ from cryptography.hazmat.primitives import serialization
 
 import velocity
 from examples.sharded.servers import Servers
+from support.blocks import outside
 from support.certificates import Authority
 from support.mongodb import TIMEOUT, everything_in
 from support.mongodb_placement import shards_of
@@ -268,7 +269,7 @@ def test_a_snapshot_of_shards_requires_the_privilege_to_list_commits(tmp_path, c
     def report(tx):
         attempts.append(tx.get("users", "a")["n"])
         if len(attempts) < 3:
-            users.update("a", {"$inc": {"n": 1}})
+            outside(users.update, "a", {"$inc": {"n": 1}})
         return attempts[-1], tx.count("users")
 
     with SecureServers(tmp_path) as servers:

@@ -17,6 +17,7 @@ from hypothesis.stateful import (
 )
 
 from support.backends import MODES
+from support.blocks import outside
 from support.models.collection import Absent, Model, Present
 from support.store import Store, contents
 from velocity import BatchOperation, ConflictError, DuplicateKeyError, NotFoundError
@@ -214,7 +215,7 @@ class Machine(RuleBasedStateMachine):
                 if end == "roll back":
                     raise ZeroDivisionError
                 if end == "conflict":
-                    collection.put(read, {"between": True})
+                    outside(collection.put, read, {"between": True})
         except ZeroDivisionError:
             assert end == "roll back"
             model.documents = before

@@ -9,6 +9,7 @@ import pytest
 
 import velocity
 from support.backends import OWNERS
+from support.blocks import outside
 from support.clocks import engines_ahead
 from support.core_calls import READS, WRITES, fill
 from support.queues import BRIEF, HOUR, outlives_lease
@@ -33,7 +34,7 @@ def create_bulk(db):
 def transact_with_query(db):
     def add_one(tx):
         visits = tx.find_one("users", {"n": 20})["visits"]
-        db["users"].update("u21", {"visits": 1})  # so that the commit runs the query again
+        outside(db["users"].update, "u21", {"visits": 1})  # so that the commit runs the query again
         return tx.update("users", "u20", {"visits": visits + 1})
 
     return db.run_transaction(add_one)

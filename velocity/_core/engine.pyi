@@ -1114,8 +1114,11 @@ def open_block(transaction: object) -> None:
 def close_block(transaction: object) -> None:
     """Record that the transaction's block has ended, if it has one."""
 
-def check_write(handle: object) -> int:
-    """Warn if the caller is in a transaction block of the database that has this collection."""
+def own_blocks() -> tuple[Any, ...]:
+    """Return the transactions whose blocks this thread, task or greenlet is in."""
+
+def check_write(target: object) -> int:
+    """Reject a write to a collection or a database in the block of that database's transaction."""
 
 def begin_transaction[T](
     kind: type[T], db: object, engine: Engine | None, handles: dict[str, Any]

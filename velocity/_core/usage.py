@@ -103,15 +103,6 @@ def check_empty_id(value: Any) -> None:
         )
 
 
-def warn_outside_transaction(name: str) -> None:
-    """Warn about a write to a collection that bypasses the caller's open transaction."""
-    _warn(
-        f"this write to {name!r} is not part of the open transaction, and is not rolled back with "
-        "it. Use the transaction's methods, such as tx.put for a document and tx.enqueue or "
-        "tx.done for a job, or write outside the block"
-    )
-
-
 class Absent:
     """An attribute that users of other libraries expect. Its AttributeError has a remedy.
 

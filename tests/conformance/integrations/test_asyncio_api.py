@@ -100,7 +100,7 @@ def test_transactions(store):
             with pytest.raises(ConflictError):
                 async with db.transaction() as tx:
                     await tx.get("users", "a")
-                    await users.put("a", {"n": 5})
+                    await asyncio.create_task(users.put("a", {"n": 5}))
                     await tx.put("users", "b", {"n": 6})
             with pytest.raises(ZeroDivisionError):
                 async with db.transaction() as tx:

@@ -218,16 +218,10 @@ def test_usage_warnings_point_to_the_caller(db, jobs):
     jobs.put("a", Job(1))
     jobs.find({}, sort={"n": 1})
 
-    def outside(write):
-        with db.transaction():
-            write()
-
     for call in (
         lambda: jobs.find({}, sort={"n": 1}),
         lambda: jobs.update("a", {"a.b": 1}),
         lambda: jobs.find_one_and_update({}, {"a.b": 1}),
-        lambda: outside(lambda: jobs.put("b", Job(1))),
-        lambda: outside(lambda: jobs.pop("b")),
     ):
         with pytest.warns(UsageWarning) as caught:
             call()

@@ -1,7 +1,10 @@
 """run_transaction repeats a function that has only read on a snapshot."""
 
+import asyncio
+
 import pytest
 
+from support.blocks import outside
 from support.queues import HOUR
 from support.threads import repeating
 from support.waiting import run_async
@@ -31,10 +34,11 @@ def db(scratch):
 
 def advance(db):
     """Add one to the result of each read, in both collections."""
-    with db.transaction() as tx:
-        for name in ("left", "right"):
-            tx.update(name, "a", {"$inc": {"n": 1}})
-            tx.add(name, {"added": True})
+    tx = db.transaction()
+    for name in ("left", "right"):
+        tx.update(name, "a", {"$inc": {"n": 1}})
+        tx.add(name, {"added": True})
+    outside(tx.commit)
 
 
 def report(db, calls, read=READS["get"]):
@@ -119,7 +123,7 @@ def test_a_later_collection_is_read_live_and_validated(db):
     def function(tx):
         result = report(db, calls)(tx)
         if len(calls) == 2:
-            db.create_collection("later").put("a", {"n": 7})
+            outside(db.create_collection("later").put, "a", {"n": 7})
         return len(calls) > 1 and (*result, tx.get("later", "a")["n"])
 
     assert db.run_transaction(function, max_attempts=3, timeout=HOUR) == (2, 2, 7)
@@ -141,7 +145,7 @@ def test_with_asyncio(scratch):
 
             async def function(tx):
                 first = await tx.get("counters", "a")
-                await counters.update_where({}, {"$inc": {"n": 1}})
+                await asyncio.create_task(counters.update_where({}, {"$inc": {"n": 1}}))
                 return [first["n"], *[each["n"] async for each in tx.scan("counters")]]
 
             assert await db.run_transaction(function, timeout=0) == [1] * 4

@@ -5,6 +5,7 @@ from datetime import timedelta
 
 import pytest
 
+from support.blocks import outside
 from support.queues import HOUR
 from support.threads import run_threads
 from support.waiting import run_async
@@ -30,7 +31,7 @@ def conflicting(db, conflicts, calls):
     def function(tx):
         calls.append(increment(tx))
         if len(calls) <= conflicts:
-            db.update("counters", "a", {"$inc": {"n": 100}})
+            outside(db.update, "counters", "a", {"$inc": {"n": 100}})
         return calls[-1]
 
     return function
@@ -76,7 +77,7 @@ def test_an_exception_after_outdated_reads_is_retried(db):
     def check_equal(tx):
         a = tx.get("counters", "a")["n"]
         if not calls:
-            db.put_many("counters", {"a": {"n": 1}, "b": {"n": 1}})
+            outside(db.put_many, "counters", {"a": {"n": 1}, "b": {"n": 1}})
         calls.append(tx.put("counters", f"attempt {len(calls)}", {}))
         assert a == tx.get("counters", "b")["n"]
 
@@ -146,7 +147,7 @@ def test_with_asyncio(scratch):
 
             async def conflicts(tx):
                 await increment(tx)
-                await db.put("counters", "a", {"n": 0})
+                await asyncio.create_task(db.put("counters", "a", {"n": 0}))
 
             with pytest.raises(ConflictError):
                 await db.run_transaction(conflicts, max_attempts=2)

@@ -4,6 +4,7 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
+from support.blocks import outside
 from support.store import contents
 from velocity import (
     BatchOperation,
@@ -95,7 +96,7 @@ def test_failed_call_does_not_abort_the_transaction(db, filled):
 def test_change_to_a_read_document_is_a_conflict(db, filled):
     with pytest.raises(ConflictError, match="u0"), db.transaction() as tx:
         n = tx.get("users", "u0")["n"]
-        filled.put("u0", {"n": 50})
+        outside(filled.put, "u0", {"n": 50})
         tx.put("users", "u1", {"n": n + 1})
     assert filled["u1"].fields == {"n": 1, "kind": "odd"}
     assert filled["u0"].fields == {"n": 50}
@@ -106,15 +107,15 @@ def test_every_kind_of_change_to_the_read_set_is_a_conflict(what, db, filled):
     with pytest.raises(ConflictError), db.transaction() as tx:
         if what == "appeared":
             assert tx.get("users", "u9") is None
-            filled.insert("u9", {})
+            outside(filled.insert, "u9", {})
         else:
             assert tx.get("users", "u0") is not None
             if what.startswith("deleted"):
-                filled.delete("u0")
+                outside(filled.delete, "u0")
             if what == "same value":
-                filled.put("u0", {"n": 0, "kind": "even"})
+                outside(filled.put, "u0", {"n": 0, "kind": "even"})
             if what == "deleted and back":
-                filled.insert("u0", {"n": 0, "kind": "even"})
+                outside(filled.insert, "u0", {"n": 0, "kind": "even"})
         tx.put("users", "u1", {"n": -1})
     assert filled["u1"]["n"] == 1
 
@@ -122,7 +123,7 @@ def test_every_kind_of_change_to_the_read_set_is_a_conflict(what, db, filled):
 def test_change_to_an_unread_document_is_not_a_conflict(db, filled):
     with db.transaction() as tx:
         tx.get("users", "u0")
-        filled.put("u5", {"n": 50})
+        outside(filled.put, "u5", {"n": 50})
         tx.put("users", "u1", {"n": -1})
     assert filled["u1"]["n"] == -1
 
@@ -137,8 +138,7 @@ def test_write_skew_is_prevented(db, filled):
 
     with pytest.raises(ConflictError), db.transaction() as one:
         leave(one, "d1", "d2")
-        with db.transaction() as two:
-            leave(two, "d2", "d1")
+        outside(db.run_transaction, lambda two: leave(two, "d2", "d1"))
     assert [filled["d1"]["on_call"], filled["d2"]["on_call"]] == [True, False]
 
 
@@ -161,7 +161,7 @@ def test_phantom_reads_are_prevented(look, change, db, filled):
     try:
         with db.transaction() as tx:
             tx.put("totals", "t", {"n": looks[look](tx)})
-            changes[change]()
+            outside(changes[change])
         committed = True
     except ConflictError:
         committed = False
@@ -175,7 +175,7 @@ def test_read_only_transaction_is_consistent_or_conflicts(db, filled):
     try:
         with db.transaction() as tx:
             first = tx.get("users", "x")["n"]
-            db.transact(compare=[], then=[put("x", 2), put("y", 2)], otherwise=[])
+            outside(db.transact, compare=[], then=[put("x", 2), put("y", 2)], otherwise=[])
             second = tx.get("users", "y")["n"]
     except ConflictError:
         return
@@ -257,7 +257,7 @@ def test_retried_increments_are_not_lost(db, filled):
                 with db.transaction() as tx:
                     n = tx.get("users", "counter")["n"]
                     if turn % 3 == 0 and n == turn:  # one conflicting write
-                        filled.put("counter", {"n": n + 1})
+                        outside(filled.put, "counter", {"n": n + 1})
                     tx.put("users", "counter", {"n": n + 1})
                 break
             except ConflictError:
@@ -305,7 +305,7 @@ def test_find_sees_own_writes(db, filled):
 def test_change_to_a_query_result_is_a_conflict(db, filled):
     with pytest.raises(ConflictError), db.transaction() as tx:
         total = sum(doc["n"] for doc in tx.find("users"))
-        filled.insert("u6", {"n": 6})
+        outside(filled.insert, "u6", {"n": 6})
         tx.put("users", "sum", {"n": total})
     assert "sum" not in filled
 
@@ -315,7 +315,7 @@ def test_commit_fails_if_a_read_collection_was_recreated(db, filled):
     with pytest.raises(NotFoundError, match="dropped"), db.transaction() as tx:
         assert tx.count("users") == 6
         db.drop_collection("users")
-        db.create_collection("users").put_many((f"u{n}", {}) for n in range(6))
+        outside(db.create_collection("users").put_many, ((f"u{n}", {}) for n in range(6)))
         db.create_collection("sums")
         tx.put("sums", "users", {"n": 6})
     assert not len(db["sums"])

@@ -12,6 +12,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 import velocity
+from support.blocks import outside
 from support.queues import BRIEF, HOUR, abandon, bodies, counted, is_readable, outlives_lease
 from support.waiting import DEADLINE, eventually
 
@@ -321,12 +322,12 @@ def test_a_job_and_its_effects_commit_together(db, queue):
         raise KeyError
     with db.transaction() as tx:
         assert tx.enqueue(queue, "a", id="a", priority=1) == "a"
-        assert tx.enqueue(queue, "again", id="a") is None and queue.claim() is None
+        assert tx.enqueue(queue, "again", id="a") is None and outside(queue.claim) is None
     job = queue.claim()
     with pytest.raises(velocity.ConflictError), db.transaction() as tx:
         tx.done(job)
         tx.put("effects", "a", {"n": 1})
-        effects.put("a", {"n": 0})
+        outside(effects.put, "a", {"n": 0})
     with job, db.transaction() as tx:
         tx.done(job)
         tx.update("effects", "a", {"n": 1})
@@ -369,7 +370,7 @@ def test_a_transaction_with_a_lost_lease_writes_nothing(db, queue):
     with pytest.raises(velocity.ConflictError, match="no longer held"), db.transaction() as tx:
         tx.put("effects", "a", {})
         tx.done(job)
-        assert queue.job(job.receipt).release() and queue.claim()
+        assert outside(queue.job(job.receipt).release) and outside(queue.claim)
     assert job.lost and len(effects) == 0 and counted(queue) == {"held": 1}
 
 

@@ -168,12 +168,6 @@ def test_writes_leave_the_rules(queue):
     assert queue.paused_topics() == queue.schedules() == []
 
 
-@pytest.mark.needs("synchronous_api")
-def test_a_write_inside_a_transaction_warns(db, queue):
-    with db.transaction(), pytest.warns(velocity.UsageWarning):
-        queue.jobs.delete("A")
-
-
 @pytest.mark.needs("explain")
 def test_queries_keep_their_indexes(db, queue):
     queue.put_many({"user": n} for n in range(200))
@@ -198,9 +192,7 @@ def test_asyncio(scratch):
             assert rows([each async for each in jobs.cursor(sort="_id")]) == found
             assert (await jobs.get("z"))["due"] == found[1]["due"]
             assert await job.done()
-            async with db.transaction():
-                with pytest.warns(velocity.UsageWarning):
-                    await jobs.delete_where({})
+            await jobs.delete_where({})
             assert await queue.paused("mail")
 
     run_async(main())

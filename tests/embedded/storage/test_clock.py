@@ -6,6 +6,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 import velocity
+from support.blocks import outside
 from velocity._core import engine
 
 YEARS = 10 * 365 * 86400
@@ -80,7 +81,7 @@ def test_transaction_detects_a_conflict_across_a_clock_change(clock):
         with pytest.raises(velocity.ConflictError), db.transaction() as tx:
             tx.update("users", "a", {"n": tx.get("users", "a")["n"] + 1})
             clock(0)
-            users.put("a", {"n": 5})
+            outside(users.put, "a", {"n": 5})
         assert users["a"]["n"] == 5
 
 

@@ -6,6 +6,7 @@ import errno
 import pytest
 
 import velocity
+from support.blocks import outside
 from support.compaction import PLAIN as KEY
 from support.compaction import traces
 from support.crash.files import image
@@ -71,7 +72,7 @@ def test_a_document_that_was_read_keeps_the_key_and_can_be_stored(db, path):
 def test_a_transaction_commits_a_key_that_was_erased_after_its_write(db, path):
     with db.transaction() as tx:
         tx.put("users", "eve", CARD)
-        erase(db, path)
+        outside(erase, db, path)
     with crashed(path) as copy:
         assert_has_card(copy)
 

@@ -7,6 +7,7 @@ from contextlib import contextmanager
 
 import velocity
 from support.backends import MODES
+from support.blocks import outside
 from support.proxies import Layer
 from velocity.py.api.methods import METHODS
 
@@ -79,7 +80,7 @@ class Condition(Layer):
     @contextmanager
     def _calling(self, proxy, name, arguments=()):
         with self._lock:
-            self.before_call(proxy, name, arguments)
+            outside(self.before_call, proxy, name, arguments)
             self._running += 1
         try:
             yield

@@ -96,13 +96,12 @@ class Full(WithOwnCollection):
             assert in_memory(self.settings) or refusal.value.errno == errno.ENOSPC
 
     def _add(self, size):
-        """A call through the method table does not warn about the test's open transaction."""
-        METHODS["put"].invoke(self._own, next(self._ids), {"bytes": INCOMPRESSIBLE[:size]})
+        self._own.put(next(self._ids), {"bytes": INCOMPRESSIBLE[:size]})
 
     def close(self):
         """Make space."""
         if self._is_full and in_memory(self.settings):
-            METHODS["clear"].invoke(self._own)
+            self._own.clear()
         elif self._is_full:
             assert mount(self.settings["data_dir"], SPACIOUS, MS_REMOUNT)
             self._add(8192)  # which restores its health

@@ -110,14 +110,15 @@ def test_unbounded_calls_use_a_thread(run, mode):
 )
 def test_updates_that_python_computes_use_a_thread(run, update):
     async def test(db, jobs):
-        async with db.transaction() as tx:
-            for call in (
-                lambda: jobs.update("a", update),
-                lambda: jobs.find_one_and_update({"_id": "a"}, update),
-                lambda: tx.update("jobs", "a", update),
-            ):
-                await jobs.put("a", {"items": [0, 1]})
-                assert await uses_thread(call())
+        tx = db.transaction()
+        for call in (
+            lambda: jobs.update("a", update),
+            lambda: jobs.find_one_and_update({"_id": "a"}, update),
+            lambda: tx.update("jobs", "a", update),
+        ):
+            await jobs.put("a", {"items": [0, 1]})
+            assert await uses_thread(call())
+        await tx.commit()
         assert await jobs.get("a") == {"items": [0]}
 
     run(test, "memory-only")

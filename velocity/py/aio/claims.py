@@ -5,6 +5,8 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any
 
+from velocity._core.engine import own_blocks
+from velocity.py.runtime.runner import within_blocks
 from velocity.py.runtime.threads import no_op
 
 
@@ -19,9 +21,11 @@ async def _run_to_end[T](
     call: Callable[[], Awaitable[T]], stop: Callable[[], object] = no_op
 ) -> tuple[asyncio.Task[T], asyncio.CancelledError | None]:
     """Return the finished task of a call, and the caller's cancellation during it, if any."""
+    blocks = own_blocks()
 
     async def run() -> T:
-        return await call()
+        with within_blocks(blocks):
+            return await call()
 
     running, cancellation = _UncancellableTask(run()), None
     while not running.done():

@@ -24,7 +24,7 @@ from typing import (
     overload,
 )
 
-from velocity._core.engine import WouldBlock, check_write, without_commit_wait
+from velocity._core.engine import WouldBlock, without_commit_wait
 from velocity.py.aio.arguments import ITEMS_MAX
 from velocity.py.aio.claims import revocable_claim
 from velocity.py.aio.waiting import waiters_of
@@ -98,8 +98,6 @@ def _puts[S, **P, T](method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
                 return without_commit_wait(self._sync.put, body)
             except WouldBlock:
                 pass
-        else:
-            check_write(self._sync._jobs)
         return await runner.wait(self._sync.put, body, **options)
 
     return cast("Async[S, P, T]", copy_metadata(put, method))
@@ -160,8 +158,6 @@ class AsyncJob[Body = Any](_Leased[Job]):
                 return without_commit_wait(self._sync.done, result)
             except WouldBlock:
                 pass
-        else:
-            check_write(self._sync._queue._jobs)
         return await runner.wait(self._sync.done, result)
 
     retry = writes(Job.retry)
@@ -288,7 +284,6 @@ class AsyncQueue[Body = Any](AsyncWrapper[Queue]):
         self, jobs: Iterable[AsyncJob[Body]], results: Iterable[Any] | None = None
     ) -> list[bool]:
         """Complete several jobs with one write. See `Queue.done_many`."""
-        check_write(self._sync._jobs)
         held = [job._sync if isinstance(job, AsyncJob) else job for job in listed("jobs", jobs)]
         return await self._runner.wait(self._sync.done_many, held, results)
 

@@ -14,7 +14,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Concatenate, overload
 
 from velocity._core.document import Document
-from velocity._core.engine import QueryResult, WouldBlock, check_write
+from velocity._core.engine import QueryResult, WouldBlock
 from velocity._core.limits import Limits
 from velocity._core.reprs import ITERATE_ASYNC, lazy_repr
 from velocity.py.aio.arguments import ITEMS_MAX, are_small
@@ -112,8 +112,6 @@ class AsyncTypedDocuments[Sync: TypedDocuments[Any], T](AsyncWrapper[Sync]):
         if checks:
             await review(self._sync._sampler, self._sync._collection, checks, self._runner)
         if verb is None:
-            if isinstance(self._sync, TypedCollection):
-                check_write(self._sync.untyped)
             run = self._runner.wait_or_stop if METHODS[name].bounded else self._runner.wait
             return await run(convert)
         result = await self._method(verb)(*arguments, **options)
@@ -265,8 +263,6 @@ class AsyncTypedCollection[T](
                 return getattr(self._inline, name)(*args, **kwargs)
             except WouldBlock:
                 pass
-        else:
-            check_write(collection)
         limits = Limits(kwargs.pop("timeout", None))
         claim = partial(runner.wait, limits.run, getattr(self._sync, name), *args, **kwargs)
         # An interrupted call to a server would have an unknown outcome.

@@ -15,7 +15,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, Concatenate
 
-from velocity._core.engine import WouldBlock, as_parts, check_write, without_commit_wait
+from velocity._core.engine import WouldBlock, as_parts, own_blocks, without_commit_wait
 from velocity._core.limits import Limits
 from velocity._core.usage import PymongoRemedies
 from velocity.py.aio.arguments import are_small
@@ -129,18 +129,6 @@ def copy_metadata[F: Callable[..., Any]](call: F, method: Any) -> F:
     return call
 
 
-def _check_write(sync: Any, args: tuple[Any, ...]) -> None:
-    """Like `check_write`, for a call that does not run in the caller's context."""
-    handle = getattr(sync, "_jobs", sync)  # a queue writes to its collection
-    if isinstance(handle, TypedCollection):
-        handle = handle.untyped
-    elif not isinstance(handle, Collection):  # the first argument is a collection's name
-        handles = getattr(sync, "_handles", {})  # a transaction has none
-        handle = handles.get(args[0]) if args and isinstance(args[0], str) else None
-    if handle is not None:
-        check_write(handle)
-
-
 def _check_arguments(sync: Any, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
     """Make the checks of the synchronous method, for a call that is sent instead."""
     if name in CHECKS and isinstance(sync, Collection):
@@ -154,12 +142,20 @@ async def _projected(sent: Awaitable[Any], collection: str, fields: Any) -> Any:
     return as_parts(collection, fields, await sent)
 
 
+def _may_write(name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
+    return name in METHODS and not METHODS[name].only_reads([*args, *kwargs.values()])
+
+
 def _run(
     wrapper: AsyncWrapper[Any], name: str, args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> Awaitable[Any]:
     """Make a call that may wait."""
     runner, sync = wrapper._runner, wrapper._sync
-    if not runner.barriers and (name not in _DOCUMENT_WRITES or is_plain(name, args, kwargs)):
+    if (
+        not runner.barriers
+        and (name not in _DOCUMENT_WRITES or is_plain(name, args, kwargs))
+        and not (own_blocks() and _may_write(name, args, kwargs))  # the blocking call checks that
+    ):
         _check_arguments(sync, name, args, kwargs)
         if (sent := runner.send(sync, name, args, kwargs)) is not None:
             return _projected(sent, sync.name, kwargs["fields"]) if "fields" in kwargs else sent
@@ -213,8 +209,6 @@ def _inline_first[S, **P, T](
                 return without_commit_wait(getattr(handle, name), *args, **kwargs)
             except WouldBlock:
                 pass
-        elif name in _DOCUMENT_WRITES:
-            _check_write(self._sync, args)
         return await run(self, name, args, kwargs)
 
     return copy_metadata(call, method)
@@ -248,8 +242,6 @@ def never_inline[S, **P, T](method: Callable[Concatenate[S, P], T]) -> Async[S, 
     run = _run_claim if name in CLAIMS else _run
 
     async def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> T:
-        if name in _DOCUMENT_WRITES:
-            _check_write(self._sync, args)
         if name in QUERIES and (review := pending_review(self, name, args, kwargs)):
             await review
         result: T = await run(self, name, args, kwargs)

@@ -207,6 +207,11 @@ class CollectionEntries:
         entry = self.by_name.get(handle.name)
         return entry if entry is not None and entry.is_for(handle) else CollectionEntry(handle)
 
+    def owns(self, handle: Collection) -> bool:
+        """Whether a handle, which may be a view or an earlier one, is from this database."""
+        entry = self.by_name.get(handle.name)
+        return entry is not None and entry.handle._backend.current() is handle._backend.current()
+
     def add_queue(self, entry: CollectionEntry, queue: QueueState) -> None:
         """After a concurrent `close`, the queue is closed before it can open connections."""
         entry.queues.append(queue)

@@ -11,7 +11,7 @@ from enum import Enum
 from functools import partial, wraps
 from typing import Any, Literal, NamedTuple
 
-from velocity._core.engine import as_parts, check_write
+from velocity._core.engine import as_parts, check_write, own_blocks
 from velocity._core.limits import Limits
 from velocity.py.api.checks.arguments import CHECKS, checked_operations
 from velocity.py.api.checks.usage import check_query, query_of, register_query
@@ -140,10 +140,18 @@ class Method:
             return self.access is Access.READ
         pipelines = [each for each in arguments if isinstance(each, (list, tuple))]
         return bool(pipelines) and all(
-            isinstance(stage, Mapping) and "$out" not in stage and "$merge" not in stage
+            isinstance(stage, Mapping) and not _is_output(stage)
             for pipeline in pipelines
             for stage in pipeline
         )
+
+
+def _is_output(stage: object) -> bool:
+    return isinstance(stage, Mapping) and ("$out" in stage or "$merge" in stage)
+
+
+def _has_output(pipeline: object = None, **options: object) -> bool:
+    return isinstance(pipeline, (list, tuple)) and any(map(_is_output, pipeline))
 
 
 def _row(target: Target, name: str, access: Access, **columns: Any) -> Method:
@@ -412,7 +420,8 @@ def intercepted[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     """
     method = METHODS[function.__name__]
     run: Callable[..., T] = function
-    writes = method.writes_documents
+    writes = method.writes_documents or method.takes_operations
+    may_output = method.name == "aggregate"
     queries = method.target is Target.COLLECTION and register_query(function)
     joins = queries == "pipeline"
     check, has_operations = CHECKS.get(method.name), method.takes_operations
@@ -422,7 +431,7 @@ def intercepted[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     def call(handle: Any, /, *args: Any, **kwargs: Any) -> T:
         if check:
             check(handle.name, *args, **kwargs)
-        if writes:
+        if writes or (may_output and own_blocks() and _has_output(*args, **kwargs)):
             check_write(handle)
         if queries and (handle._native_types or (joins and getattr(handle, "_bindings", None))):
             check_query(handle, query_of(method.name, args, kwargs))
@@ -440,7 +449,7 @@ def intercepted[**P, T](function: Callable[P, T]) -> Callable[P, T]:
         elif has_operations:
             args = tuple(map(checked_operations, args))
             kwargs = {name: checked_operations(each) for name, each in kwargs.items()}
-        if writes:
+        if writes or (may_output and own_blocks() and _has_output(*args, **kwargs)):
             check_write(handle)
         if queries and (handle._native_types or (joins and getattr(handle, "_bindings", None))):
             check_query(handle, query_of(method.name, args, kwargs))

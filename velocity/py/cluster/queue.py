@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from threading import get_ident
 from typing import TYPE_CHECKING, Any
 
-from velocity._core.engine import JobWaiter, check_write, queue_call_jobs
+from velocity._core.engine import JobWaiter, queue_call_jobs
 from velocity._core.errors import NotFoundError, QueryError
 from velocity.py.api.definitions.indexes import index_definition
 from velocity.py.api.methods import METHODS
@@ -182,7 +182,6 @@ class ReplicatedJobStore(RuledJobStore):
             self._propose(self._proposer.encoder(METHODS["create_index"], self.jobs)((), index))
 
     def _propose(self, message: bytes) -> Any:
-        check_write(self.jobs)
         meanwhile = self._next_writes.pop(get_ident(), None)
         try:
             return self._proposer.propose(message, [self.jobs.name], None, meanwhile)

@@ -5,12 +5,13 @@ import functools
 import threading
 import time
 import weakref
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from contextvars import copy_context
 from typing import Any
 
-from velocity._core.engine import after_fork, detect_fork
+from velocity._core.engine import after_fork, close_block, detect_fork, open_block, own_blocks
 from velocity._core.limits import Limits
 
 THREADS_MAX = 16  # this many writers can share one fsync
@@ -44,6 +45,18 @@ def _after[T](barriers: set[threading.Event], call: Callable[[], T]) -> T:
     return call()
 
 
+@contextmanager
+def within_blocks(transactions: Sequence[object]) -> Iterator[None]:
+    """Extend a task's `own_blocks` to a thread or another task that makes a call for it."""
+    for each in transactions:
+        open_block(each)
+    try:
+        yield
+    finally:
+        for each in transactions:
+            close_block(each)
+
+
 class Runner:
     """Runs the blocking calls of one database on its executor."""
 
@@ -68,9 +81,11 @@ class Runner:
             return call(*args, **kwargs)  # the database is closed, so this returns at once
         detect_fork()
         loop = asyncio.get_running_loop()
-        bound = functools.partial(call, *args, **kwargs)
+        bound: Callable[[], T] = functools.partial(call, *args, **kwargs)
         if self.barriers:
             bound = functools.partial(_after, self.barriers.copy(), bound)
+        if blocks := own_blocks():
+            bound = within_blocks(blocks)(bound)
         context = copy_context()  # it holds the parent of a tracing span
         try:
             outcome = loop.run_in_executor(self._executor.pool, context.run, bound)

@@ -1,5 +1,5 @@
-# The open `with` blocks of transactions, for the warning about a write that bypasses one. Included
-# by engine.pyx.
+# The open `with` blocks of transactions, which reject a write that bypasses them. Included by
+# engine.pyx.
 #
 # A block belongs to the context (as in contextvars) that entered it. Each thread, asyncio task and
 # greenlet has its own.
@@ -39,20 +39,17 @@ cpdef void close_block(object transaction) except *:
             before.next = block.next
 
 
-cpdef inline int check_write(object handle) except -1:
-    """Warn if the caller is in a transaction block of the database that has this collection."""
-    if is_in_block(handle):
-        warn_outside_transaction(handle.name)
-    return 0
+@after_fork
+def _forget_blocks():
+    BLOCKS.next = None
 
 
-cdef inline bint is_in_block(object handle) except -1:
-    return BLOCKS.next is not None and has_own_block(handle)
-
-
-cdef bint has_own_block(object handle) except -1:
+cpdef tuple own_blocks():
     cdef _Block block
     cdef tuple own = ()
+    if BLOCKS.next is None:
+        return own
+    handle_fork()
     cdef void *context = pyobject_context()
     with cython.critical_section(BLOCKS):
         block = BLOCKS.next
@@ -60,9 +57,19 @@ cdef bint has_own_block(object handle) except -1:
             if <void *>block.context == context:
                 own += (block.transaction,)
             block = block.next
-    for transaction in own:
-        if isinstance(handle, CollectionBase) and (<CollectionBase>handle)._waiting is not None:
-            handle = (<CollectionBase>handle)._waiting
-        if not transaction._ended and transaction._db._handles.get(handle.name) is handle:
-            return True
-    return False
+    return own
+
+
+cpdef inline int check_write(object target) except -1:
+    return BLOCKS.next is not None and check_own_blocks(target)
+
+
+cdef int check_own_blocks(object target) except -1:
+    if isinstance(target, CollectionBase) and (<CollectionBase>target)._waiting is not None:
+        target = (<CollectionBase>target)._waiting
+    for transaction in own_blocks():
+        if not transaction._ended:
+            db = transaction._db
+            if target is db or getattr(target, "name", None) in db._entries.by_name:
+                transaction._check_bypass(target)
+    return 0

@@ -324,10 +324,12 @@ cdef class TransactionBase:
         step = first
         while step is not None:
             if step.kind is not None:
+                check_write(self._db)
                 batch.add_op(step.kind, step.collection, step.id, step.document, step.ttl, None)
             step = step.next
         try:
             if self._completed is not None:
+                check_write(self._db)
                 for job, result in self._completed.items():
                     fields = JobBase._result_fields(job, result)
                     batch.add_job(job._state.jobs, job.id, WRITE_DONE, fields, job._token,

@@ -433,8 +433,9 @@ cdef object take_cached(QueryBase c, object filter, object sort):
 
 
 cdef inline bint is_ordinary_call(CollectionBase c, object consistency) except -1:
-    """Whether a call needs no check of its level, no warning and no statistics."""
-    return consistency is None and not is_in_block(c) and c.e.calls == NULL
+    """Whether a write needs no check of its level and no statistics."""
+    check_write(c)
+    return consistency is None and c.e.calls == NULL
 
 
 cdef class MatchWriter(QueryBase):
@@ -516,9 +517,10 @@ cdef class MatchWriter(QueryBase):
         cdef vel_buffer body
         cdef uint8_t stack[BODY_STACK_BYTES]
         cdef int64_t now = clock_wall_ns()
+        check_write(self)
         buffer_borrow(&body, stack, sizeof(stack))
         try:
-            if (array_filters is None and consistency is None and not is_in_block(self)
+            if (array_filters is None and consistency is None
                     and type(fields) is dict and not dict_has_paths(fields)):
                 self._check_nowait(True)
                 self._begin(&w, id, WRITE_PUT, REQUIRE_ABSENT)

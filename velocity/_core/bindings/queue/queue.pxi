@@ -84,6 +84,8 @@ cdef class QueueBase:
         if (calls is not None and lease is None and (topics is None or is_plain_topic(topics))
                 and (wait is None or (type(wait) is int or type(wait) is float) and wait >= 0)
                 and renew is True and not state.listeners and not unknown):
+            if BLOCKS.next is not None:
+                check_write(self._jobs)
             state.add_claims(1)
             try:
                 with cython.critical_section(state):

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable
 from contextlib import closing
 from typing import TYPE_CHECKING, Any, Unpack
 
-from velocity._core.engine import ColumnsBase, Scan
+from velocity._core.engine import ColumnsBase, Scan, check_write
 from velocity._core.limits import checked
 from velocity.py.api.collection.definition import Filter
 from velocity.py.api.collection.queries import CollectionQueries
@@ -151,6 +151,7 @@ class CollectionTables(CollectionQueries):
             SchemaError: An option or the input is invalid or ambiguous.
             FileNotFoundError: A path does not exist.
         """
+        check_write(self)
         run = load(IMPORT_FILE)
         report: ImportReport = run(self, path, options)
         return report

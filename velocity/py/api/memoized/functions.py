@@ -29,6 +29,7 @@ from velocity._core.errors import (
     VelocityError,
 )
 from velocity._core.foreign import TimeToLive, plain
+from velocity._core.usage import unchecked
 from velocity.py.api.memoized import CacheInfo
 from velocity.py.api.memoized.identity import functions_of
 from velocity.py.api.memoized.ids import id_of
@@ -167,7 +168,7 @@ class _ResultCache:
         """Store a result. Return it as later calls will see it, without a read in stats()."""
         try:
             fields = self._fields(id, result)
-            self.results.put(self.prefix + id, fields, ttl=self.ttl)
+            unchecked(self.results.put, self.prefix + id, fields, ttl=self.ttl)
         except MemoryLimitError:
             return result  # too large to cache
         except SchemaError as error:
@@ -181,7 +182,7 @@ class _ResultCache:
             return CacheInfo(self.hits, self.misses, None, size)
 
     def clear(self) -> None:
-        self.results.clear()
+        unchecked(self.results.clear)
         with self.lock:
             self.hits = self.misses = 0
 

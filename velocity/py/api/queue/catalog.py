@@ -16,6 +16,7 @@ from velocity._core.errors import (
     SchemaError,
     VelocityError,
 )
+from velocity._core.usage import unchecked
 from velocity.py.api.definitions.definition import is_queue
 from velocity.py.api.queue.adoption import (
     adopt,
@@ -124,7 +125,7 @@ def _make_queue(db: VelocityDB, jobs: Collection, level: Consistency | None, cre
     if holds_jobs(jobs):
         # A handle that may not create the indexes can still inspect the jobs.
         with contextlib.suppress(PermissionDeniedError, ReadOnlyError):
-            adopt(db, jobs, level)
+            unchecked(adopt, db, jobs, level)  # a transaction's block may open a queue
         return
     if not create:
         raise _not_found(jobs.name)

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from velocity._core.document import Document
 from velocity._core.engine import JobBase, WouldBlock, check_write, make_jobs
 from velocity._core.errors import QueryError, UnavailableError
+from velocity._core.usage import unchecked
 from velocity._core.waiting import steady_clock
 from velocity.py.api.queue import defaults
 from velocity.py.api.queue.arguments import SECOND, SECONDS_MIN, UNSET, Seconds, duration
@@ -86,9 +87,9 @@ class Job[Body = Any](JobBase):
             if error is None:
                 self.done()
             elif is_stop_request(error):
-                self.release(keep_position=True)
-            else:
-                self.retry(error=error)
+                unchecked(self.release, keep_position=True)
+            else:  # also in a transaction's block, whose rejection would replace the error
+                unchecked(self.retry, error=error)
         except WouldBlock:  # velocity.aio repeats this in a thread, and needs the lease until then
             raise
         except BaseException:
@@ -146,6 +147,7 @@ class Job[Body = Any](JobBase):
             delay: Seconds until the job is ready again. Without it, the queue's `backoff` applies.
             error: An exception, whose description is stored with the job, or any storable value.
         """
+        check_write(self._queue._jobs)
         ns = UNSET if delay is defaults.DELAY else duration("delay", delay)
         return self._settle(RETRY, _error_fields(error), ns, 0)
 
@@ -159,6 +161,7 @@ class Job[Body = Any](JobBase):
         Args:
             error: An exception, whose description is stored with the job, or any storable value.
         """
+        check_write(self._queue._jobs)
         return self._settle(FAIL, _error_fields(error), 0, 0)
 
     def release(self, *, keep_position: bool = False, delay: Seconds | None = None) -> bool:
@@ -169,6 +172,7 @@ class Job[Body = Any](JobBase):
                 Otherwise it follows the other ready jobs of its priority.
             delay: Seconds until it is ready. It cannot be combined with `keep_position`.
         """
+        check_write(self._queue._jobs)
         if delay is None:
             return self._settle(RETURN if keep_position else RELEASE, None, 0, 0)
         if keep_position:

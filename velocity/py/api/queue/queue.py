@@ -219,6 +219,7 @@ class Queue[Body = Any]:
         Raises:
             ConfigError: The database does not support schedules.
         """
+        check_write(self._jobs)
         name = schedules.checked_name(name)
         times = schedules.checked_timing(every, cron, timezone, overlap)
         fields = job_fields(self._stored_body(body), topic, priority, key)
@@ -232,6 +233,7 @@ class Queue[Body = Any]:
         Args:
             name: The schedule's name.
         """
+        check_write(self._jobs)
         return schedules.remove(self._state.store, schedules.checked_name(name))
 
     def schedules(self) -> list[ScheduleInfo]:
@@ -335,6 +337,7 @@ class Queue[Body = Any]:
         limits: Limits | None = None,
     ) -> list[Job[Body]]:
         """Cancelling `limits` ends a wait, but never a claim, whose jobs would be left held."""
+        check_write(self._jobs)
         state, names, backoff = self._state, checked_topics(topics), None
         length = self._lease if lease is None else duration("lease", lease, SECONDS_MIN)
         end = deadline("wait", wait) if wait != 0 else 0.0
@@ -440,6 +443,7 @@ class Queue[Body = Any]:
         Raises:
             ConfigError: A value is invalid, or the backend does not store settings.
         """
+        check_write(self._jobs)
         given = {
             "lease": lease,
             "max_attempts": max_attempts,
@@ -472,6 +476,7 @@ class Queue[Body = Any]:
         Args:
             topic: Pause only this topic. None pauses the entire queue.
         """
+        check_write(self._jobs)
         topic = _optional(topic)
         self._state.require_rules("pause()")
         settings.pause(self._state.jobs, topic)
@@ -486,6 +491,7 @@ class Queue[Body = Any]:
         Raises:
             QueryError: A topic is given while the entire queue is paused.
         """
+        check_write(self._jobs)
         if (topic := _optional(topic)) is not None and self.paused():
             raise QueryError(
                 f"cannot resume topic {topic!r}, because all of queue {self.name!r} is paused. "
@@ -560,6 +566,7 @@ class Queue[Body = Any]:
             running: Also cancel a held job, and return True for it. Its worker sees
                 `Job.cancelled`. Unless that completes it, it is removed when the attempt ends.
         """
+        check_write(self._jobs)
         if running:
             self._state.require_rules("cancel(running=True)")
         return self._control(events.CANCEL_RUNNING if running else events.CANCEL, id)
@@ -576,6 +583,7 @@ class Queue[Body = Any]:
         Args:
             id: The job's id.
         """
+        check_write(self._jobs)
         return self._control(events.REVIVE, id)
 
     def purge(self, topic: str | None = None) -> int:
@@ -584,6 +592,7 @@ class Queue[Body = Any]:
         Args:
             topic: Remove only those of this topic. None removes all.
         """
+        check_write(self._jobs)
         total = purge(self._state.store, _in_topic(topic))
         if total and topic is not None:  # their keys may have jobs in other topics
             self._state.review_keys()

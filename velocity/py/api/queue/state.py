@@ -24,6 +24,7 @@ from velocity._core.errors import (
     database_closed,
 )
 from velocity._core.limits import Limits
+from velocity._core.usage import unchecked
 from velocity.py.api.queue import events
 from velocity.py.api.queue.arguments import SECOND
 from velocity.py.api.queue.outages import resend_after
@@ -145,7 +146,7 @@ class QueueState(QueueStateBase):
         """Call it before a rule is stored. Raises ConfigError if the backend has none."""
         if keys not in self._enabled:
             before_commit_wait()
-            self.store.enable(feature, keys)
+            unchecked(self.store.enable, feature, keys)  # also for Transaction.enqueue
             self._enabled |= {False, keys}
 
     def _reopen(self) -> None:

@@ -11,7 +11,7 @@ from typing import Any
 
 from velocity._core.arguments import has_id_order
 from velocity._core.document import Document
-from velocity._core.engine import QueryResult, check_write
+from velocity._core.engine import QueryResult
 from velocity._core.errors import NotFoundError, QueryError
 from velocity._core.filter import Filter
 from velocity._core.limits import checked
@@ -39,16 +39,15 @@ class JobsView(ProxyCollection):
 
     def __init__(self, jobs: Collection) -> None:
         super().__init__(jobs, Call.run)
-        self._jobs = jobs  # the handle that a transaction's usage checks recognize
 
     def __bool__(self) -> bool:
         return self.find_one(ANY_ORDER, fields=["state"]) is not None
 
     def _estimated_count(self) -> int:
-        return max(0, self._jobs._estimated_count() - self._jobs.count(OTHERS))
+        return max(0, self._inner._estimated_count() - self._inner.count(OTHERS))
 
     def migrate_types(self, types: Mapping[str, str]) -> Collection:
-        return JobsView(self._jobs.migrate_types(types))
+        return JobsView(self._inner.migrate_types(types))
 
     def _intercept(
         self,
@@ -57,9 +56,7 @@ class JobsView(ProxyCollection):
         args: tuple[Any, ...],
         kwargs: dict[str, Any],
     ) -> Any:
-        jobs, name = self._jobs, method.name
-        if method.writes_documents:
-            check_write(jobs)
+        jobs, name = self._inner, method.name
         if name == "clear":  # it resets the queue, with its rules
             return method.invoke(jobs, *args, **kwargs)
         if method._is_composed:

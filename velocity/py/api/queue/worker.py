@@ -20,6 +20,7 @@ from functools import partial
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, NoReturn
 
+from velocity._core.engine import check_write
 from velocity._core.errors import QueryError, QueryTimeoutError, VelocityError
 from velocity._core.limits import Limits
 from velocity._core.loggers import logger, printing_warnings
@@ -96,6 +97,7 @@ class Worker(ABC):
         grace: Any,
         supervision: Supervision | None = None,
     ) -> None:
+        check_write(queue._jobs)
         is_generator = inspect.isgeneratorfunction(handler) or inspect.isasyncgenfunction(handler)
         if is_generator or not callable(handler):
             raise QueryError(f"handler must be a function without yield, got {handler!r:.80}")

@@ -31,6 +31,7 @@ from velocity._core.engine import (
     check_replacement,
     check_swap,
     check_update,
+    check_write,
     close_block,
     open_block,
     unshared,
@@ -45,7 +46,7 @@ from velocity._core.errors import (
 )
 from velocity._core.foreign import Fields, TimeToLive, plain
 from velocity._core.limits import Growth, LongList, Releaser, checked, checked_copy, within
-from velocity._core.usage import check_ids
+from velocity._core.usage import check_ids, reject
 from velocity.py.api.backend import Op, OpKind
 from velocity.py.api.checks.usage import checks_arguments
 from velocity.py.api.collection import Collection
@@ -90,9 +91,8 @@ class Transaction:
 
     Start one with `VelocityDB.transaction` and use it in a `with` block. It commits when the block
     ends, and rolls back if the block raises an exception. Writes are buffered until the commit, and
-    the transaction's own reads see them. Only calls on the transaction belong to it: a call on a
-    `Collection` inside the block takes effect immediately, is not rolled back, and issues a
-    `UsageWarning` if it writes.
+    the transaction's own reads see them. Only calls on the transaction belong to it. Inside the
+    block, any other write to the documents or jobs of its database raises `VelocityError`.
 
     Transactions are optimistic and hold no locks. If another writer changes a document that the
     transaction has read, or the result of one of its queries, the commit raises `ConflictError`
@@ -152,6 +152,28 @@ class Transaction:
             if self._completed:
                 transactional.report_failure(self._completed, error)
 
+    def _check_bypass(self, target: Any) -> None:
+        """Reject a write to a collection or a database, made inside this transaction's block."""
+        if target is self._db:
+            write = "a batch or another transaction"
+        elif self._db._entries.owns(target):
+            from velocity.py.api.queue.catalog import LOCKS
+
+            if target.name == LOCKS:
+                return
+            write = f"a write to {target.name!r}"
+        else:
+            return
+        reject(
+            VelocityError(
+                f"{write} is not part of the open transaction, so it would survive a rollback and "
+                "repeat with each retry",
+                code="write_in_transaction",
+                remedy="Use the transaction's methods, such as tx.put for a document and "
+                "tx.enqueue or tx.done for a job, or write outside the block",
+            )
+        )
+
     def commit(self) -> None:
         """Apply all writes atomically and end the transaction.
 
@@ -169,6 +191,8 @@ class Transaction:
         self._ended = "has already been committed"
         ops: list[Op] = LongList()
         try:
+            if self._has_writes():
+                check_write(self._db)
             for searches in self._searched.values():
                 ops += searches.expiry_check()
             for (name, id), document in checked(self._read.items()):

@@ -740,6 +740,7 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
 
     def import_file(self, path: Paths, **options: Unpack[ImportOptions]) -> ImportReport:
         """Import a file with the types and checks of the model. See `Collection.import_file`."""
+        check_write(self.untyped)
         run = load(TYPED_IMPORT_FILE)
         report: ImportReport = run(self, path, options)
         return report

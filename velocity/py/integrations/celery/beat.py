@@ -1,6 +1,7 @@
 """Scheduler: lets several `celery beat` processes share one schedule."""
 
 import contextlib
+from contextvars import copy_context
 from datetime import datetime
 from functools import cached_property
 from typing import Any
@@ -106,7 +107,7 @@ class Scheduler(beat.Scheduler):  # type: ignore[misc]
             if run is not None and run["total_run_count"] != entry.total_run_count:
                 raise velocity.ConflictError(f"another scheduler has sent {entry.name!r}")
             with outbox.collecting():
-                self._publish(entry, producer)
+                copy_context().run(self._publish, entry, producer)  # outside the block
             outbox.enqueue(tx)
             tx.put(RUNS, self._id(entry), _run_of(self.schedule[entry.name]))
 

@@ -14,6 +14,7 @@ import contextlib
 import math
 import time
 from collections.abc import Callable, Mapping, Sequence
+from contextvars import copy_context
 from functools import cached_property
 from itertools import islice
 from typing import TYPE_CHECKING, Any
@@ -100,7 +101,8 @@ class Chord:
                     tx.put(CHORDS, id, part, ttl=self._part_ttl)
                 else:
                     state["joined"] = True
-                    self._join(tx, state, request, part, writes)
+                    # Outside the block, because callbacks and error handlers may write.
+                    copy_context().run(self._join, tx, state, request, part, writes)
             for key, fields, ttl in writes:
                 tx.put(RESULTS, key, fields, ttl=ttl)
 

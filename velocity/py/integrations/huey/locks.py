@@ -9,6 +9,7 @@ from huey.api import TaskLock
 from huey.exceptions import TaskLockedException
 
 import velocity
+from velocity._core.usage import unchecked
 from velocity.py.api.queue.outages import TRANSIENT
 from velocity.py.integrations.huey.framework import lock_key
 from velocity.py.integrations.huey.storage import VelocityStorage, executing
@@ -79,7 +80,7 @@ class LeasedLock(TaskLock):  # type: ignore[misc]
             return bool(super().acquire())
         self._take(lock)
         try:
-            return bool(super().acquire())
+            return bool(unchecked(super().acquire))
         finally:
             lock.release()
 
@@ -91,6 +92,6 @@ class LeasedLock(TaskLock):  # type: ignore[misc]
         released = [
             self._release(each) for key, each in list(self._holders) if key == lock_key(self)
         ]
-        return super().clear() or any(released)
+        return unchecked(super().clear) or any(released)
 
     locked, release = is_locked, clear

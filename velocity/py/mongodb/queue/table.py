@@ -11,7 +11,7 @@ from pymongo import UpdateOne
 from pymongo.client_session import ClientSession
 
 from velocity._core.document import Document
-from velocity._core.engine import check_write, make_documents
+from velocity._core.engine import make_documents
 from velocity._core.errors import ConfigError, NotFoundError, SchemaError, VelocityError
 from velocity.py.api.backend import Op
 from velocity.py.api.queue.arguments import SECOND
@@ -156,7 +156,6 @@ class JobTable:
         now = datetime.fromtimestamp(self._time() // SECOND, UTC)
         source = self.source
         with suppress(VelocityError), source.call(self.patience, writes=True):
-            check_write(self.jobs)
             source.documents.delete_many({"_v.x": {"$lte": now}})
 
     def write[T](self, direct: Callable[[SingleWrites], T]) -> T:
