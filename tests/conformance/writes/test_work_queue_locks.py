@@ -6,7 +6,7 @@ import pytest
 
 import velocity
 from support.queues import BRIEF, HOUR
-from support.waiting import DEADLINE, eventually
+from support.waiting import DEADLINE, eventually, run_async
 
 pytestmark = pytest.mark.needs("atomic")
 
@@ -25,6 +25,39 @@ def test_threads_hold_a_lock_in_turn_with_rising_fences(scratch):
     with ThreadPoolExecutor(4) as pool:
         list(pool.map(increment, range(20), timeout=DEADLINE))
     assert counter["n"]["value"] == 20 and fences == sorted(set(fences))
+
+
+def test_a_block_raises_if_its_lease_was_lost(scratch):
+    db = scratch.open()
+
+    def lose(lock):
+        lock.release()
+        lock.acquire(renew=False)
+        lock.extend(0.001)
+        assert (rival := db.lock("a")).acquire(DEADLINE) and rival.release()
+
+    with pytest.raises(velocity.ConflictError, match="lock 'a'") as caught, db.lock("a") as lock:
+        lose(lock)
+    assert caught.value.code == "lease_lost"
+    with pytest.raises(ZeroDivisionError), lock:
+        lose(lock)
+        raise ZeroDivisionError
+    with lock:
+        assert lock.release()
+
+
+def test_a_block_raises_with_asyncio(scratch):
+    async def main():
+        async with scratch.open_async() as db:
+            with pytest.raises(velocity.ConflictError, match="lock 'a'"):
+                async with db.lock("a") as lock:
+                    await lock.release()
+                    await lock.acquire(renew=False)
+                    await lock.extend(0.001)
+                    assert await (rival := db.lock("a")).acquire(DEADLINE)
+            assert await rival.release()
+
+    run_async(main())
 
 
 def test_an_expired_lock_passes_to_a_waiter_and_its_holder_cannot_release_it(scratch):

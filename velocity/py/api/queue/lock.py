@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING
 
-from velocity._core.errors import ConfigError, NotFoundError
+from velocity._core.errors import ConfigError, ConflictError, NotFoundError
 from velocity.py.api.queue.arguments import SECONDS_MIN, Seconds, checked_topic, duration
 from velocity.py.api.queue.catalog import LOCKS, open_queue
 from velocity.py.api.queue.job import Job
@@ -22,7 +22,8 @@ class Lock:
     noticing at once. So a resource that must never see two holders has to check `fence`.
 
     The object represents one holder, and is not reentrant. Give each thread its own. A `with` block
-    acquires the lock, waiting indefinitely, and releases it at the end.
+    acquires the lock, waiting indefinitely, and releases it at the end. If the lease was lost, the
+    block then raises `ConflictError`, unless it ends with an exception of its own.
 
     Examples:
         >>> import velocity
@@ -45,9 +46,17 @@ class Lock:
         self.acquire()
         return self
 
-    def __exit__(self, *exception: object) -> None:
-        if self._pid == os.getpid():  # not in a child that was forked within the block
-            self.release()
+    def __exit__(self, kind: type[BaseException] | None, *exception: object) -> None:
+        if self._pid != os.getpid():  # a child that was forked within the block
+            return
+        self.release()
+        if kind is None and self.lost:
+            raise ConflictError(
+                f"the lease of lock {self._name!r} ended during the block, so another holder may "
+                "have run concurrently",
+                code="lease_lost",
+                remedy="Pass a longer lease, and protect the writes with the lock's fence",
+            )
 
     @property
     def name(self) -> str:
