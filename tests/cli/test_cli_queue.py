@@ -140,6 +140,11 @@ def test_cancel_leaves_held_jobs(emails, run):
     assert counted(emails) == {"ready": 2, "held": 1, "done": 1, "dead": 1}
 
 
+def test_a_pipe_gets_all_jobs(emails, records):
+    ids = emails.put_many(range(1100), topic="many")
+    assert [job["id"] for job in records("jobs", "emails", "--topic", "many")] == ids
+
+
 def test_jobs_are_listed_in_pages(emails, records, run):
     ids = ["later", "welcome", "invoice", "sending", "sent", "bounced", "refused"]
     code, out, err = run("jobs", "emails", "--limit", 2)

@@ -128,10 +128,15 @@ def test_pages_agree_with_get_and_counts(queue, topics, priorities):
     assert queue.oldest_age("0") > HOUR - 60
 
 
+def test_without_a_limit_all_jobs_are_listed(queue):
+    ids = queue.put_many(range(150))
+    assert [job.id for job in queue.list()] == [job.id for job in queue.list("ready")] == ids
+
+
 def test_invalid_arguments_are_refused(queue):
     places = [(9, 0, 0, 0, "a"), (0, 0, 2**63, 0, "a"), (0, 0, {}, 0, "a"), (0, 0, 0, 0, 1)]
     cursors = ["", "é", "abc", 5, b"abc", *(Place(*place).cursor for place in places)]
-    invalid = {"state": ["lease", []], "topic": ["", 1], "limit": [0, None], "after": cursors}
+    invalid = {"state": ["lease", []], "topic": ["", 1], "limit": [0, "1"], "after": cursors}
     for name, values in invalid.items():
         for value in values:
             with pytest.raises(velocity.QueryError, match=f"{name} must be"):

@@ -349,11 +349,11 @@ class AsyncQueue[Body = Any](AsyncWrapper[Queue]):
         self,
         state: str | None = None,
         topic: str | None = None,
-        limit: int = 100,
+        limit: int | None = None,
         *,
         after: str | None = None,
     ) -> list[JobInfo[Body]]:
-        """Return a page of jobs. See `Queue.list`."""
+        """Return the jobs. See `Queue.list`."""
         return await self._runner.wait(self._sync.list, state, topic, limit, after=after)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import heapq
+import sys
 from collections.abc import Iterator, Mapping
 from itertools import groupby
 from typing import TYPE_CHECKING, Any
@@ -20,6 +21,7 @@ if TYPE_CHECKING:
 
 Filter = dict[str, Any]
 
+ALL = sys.maxsize // 2  # a limit that no queue reaches, and that can still be increased
 MERGED_MAX = 64  # topics whose ranges one query can merge in order
 WITHOUT_BODIES = ["-body", "-result", "-next.body"]
 REVERSED = ["priority", "-due", "-sequence", "-_id"]
@@ -49,7 +51,7 @@ def page(
     store: JobStore,
     state: str | None,
     topic: Mapping[str, str],
-    limit: int,
+    limit: int | None,
     after: str | None,
     bodies: bool = True,
     newest_first: bool = False,
@@ -57,7 +59,7 @@ def page(
     """See `Queue.list`. `newest_first` reverses the order of the done and of the dead jobs."""
     if state is not None and state not in STATES:
         raise QueryError(f"state must be one of {', '.join(map(repr, STATES))}, got {state!r:.80}")
-    limit = integer("limit", limit, 1)
+    limit = ALL if limit is None else integer("limit", limit, 1)
     start = None if after is None else Place.of_cursor(after)
     reader = _Reader(store, topic, bodies)
     found: dict[str, JobInfo] = {}  # a job that changes concurrently may be read twice

@@ -606,20 +606,20 @@ class Queue[Body = Any]:
         self,
         state: str | None = None,
         topic: str | None = None,
-        limit: int = 100,
+        limit: int | None = None,
         *,
         after: str | None = None,
     ) -> list[JobInfo[Body]]:
-        """Return a page of jobs, ordered by state, by descending priority and by due time.
+        """Return the jobs, ordered by state, by descending priority and by due time.
 
-        Ready jobs are thus in the order of claims. The pages are not a snapshot: a job that changes
-        between two of them, also by a renewal of its lease, may be listed twice or not at all.
+        Ready jobs are thus in the order of claims. The result is not a snapshot: a job that changes
+        between two pages, also by a renewal of its lease, may be listed twice or not at all.
 
         Args:
             state: `"delayed"`, `"ready"`, `"held"`, `"done"` or `"dead"`. None lists all, in this
                 order.
             topic: List only this topic. None lists all.
-            limit: The maximum number of jobs.
+            limit: The maximum number of jobs. None returns all.
             after: The `cursor` of the last job of the previous page, which need not exist any more.
         """
         return listing.page(self._state.store, state, _in_topic(topic), limit, after)

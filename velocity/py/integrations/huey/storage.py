@@ -313,7 +313,7 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
 
     def dlq_items(self, limit: int | None = None, receipts: bool = False) -> list[Any]:
         """Return the dead tasks, by descending priority and then by the time of their death."""
-        jobs = self.queue.list("dead", limit=limit or max(1, self.dlq_size()))
+        jobs = self.queue.list("dead", limit=limit or None)
         return [(message_of(job), job.id) if receipts else message_of(job) for job in jobs]
 
     def dlq_requeue(self, count: int | None = None, receipt: str | None = None) -> int:

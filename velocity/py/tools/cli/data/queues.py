@@ -10,6 +10,8 @@ from datetime import datetime
 from itertools import islice
 from typing import Any
 
+from velocity.py.api.queue.info import JobInfo
+from velocity.py.api.queue.listing import ALL
 from velocity.py.api.queue.queue import Queue
 from velocity.py.monitoring.queues import STATES, describe_queues, queue_figures, valid_jobs
 from velocity.py.tools.cli.common.console import print_notice
@@ -17,6 +19,7 @@ from velocity.py.tools.cli.common.database import open_database
 from velocity.py.tools.cli.common.options import add_command, add_database, add_json, check_minimum
 from velocity.py.tools.cli.common.table import on_terminal, one_line, print_table
 from velocity.py.tools.cli.data import queue_changes
+from velocity.py.tools.cli.data.queries import TABLE_LIMIT
 from velocity.py.tools.cli.data.queue_parts import (
     add_action,
     add_topic,
@@ -29,6 +32,7 @@ from velocity.py.tools.console.queues.throughput import OUTCOMES, Meter
 from velocity.py.tools.formats.errors import InputError
 
 METER_INTERVAL = 0.1  # seconds
+PAGE = 1000  # jobs that a listing without a limit reads at once
 FIGURES = (*STATES, "oldest_age")
 
 
@@ -61,7 +65,10 @@ def add_commands(commands: Any) -> None:
     parser.add_argument("--state", choices=STATES, help="list only the jobs in this state")
     add_topic(parser, "list only the jobs of this topic")
     parser.add_argument(
-        "--limit", type=int, default=100, metavar="N", help="list at most N jobs (default: 100)"
+        "--limit",
+        type=int,
+        metavar="N",
+        help=f"list at most N jobs (by default {TABLE_LIMIT} in a table, otherwise all)",
     )
     parser.add_argument("--after", metavar="CURSOR", help="continue after the job with this cursor")
     add_json(parser, "output one JSON line per job, with its body")
@@ -148,18 +155,31 @@ def _throughput(queue: Queue, seconds: int) -> dict[tuple[str, str], float]:
 
 
 def run_jobs(options: argparse.Namespace) -> int:
-    check_minimum("--limit", options.limit, 1)
-    with open_database(options, read_only=True) as db, valid_jobs():
-        queue, limit = queue_of(db, options.queue), min(options.limit, sys.maxsize // 2)
-        found = queue.list(options.state, options.topic, limit + 1, after=options.after)
-    jobs = [describe_job(job) for job in found[:limit]]
+    if (limit := options.limit) is not None:
+        check_minimum("--limit", limit, 1)
+    elif on_terminal() and not options.json:
+        limit = TABLE_LIMIT
+    size, after = min(limit or PAGE, ALL), options.after
+    with open_database(options, read_only=True) as db:
+        queue = queue_of(db, options.queue)
+        while True:
+            with valid_jobs():
+                found = queue.list(options.state, options.topic, size + 1, after=after)
+            _print_jobs(options, found[:size])
+            if len(found) <= size:
+                return 0
+            after = found[size - 1].cursor
+            if limit is not None:
+                print_notice(f"velocity queue: for more jobs, pass --after {after}")
+                return 0
+
+
+def _print_jobs(options: argparse.Namespace, found: Sequence[JobInfo]) -> None:
+    jobs = [describe_job(job) for job in found]
     names = ["id", "state", "topic", "task", "attempts", "due", "worker", "error"]
     if on_terminal():
         names = [name for name in names if any(job[name] is not None for job in jobs)]
     _print(options, jobs, names, [[_cell(job[name]) for name in names] for job in jobs], "no jobs")
-    if found[limit:]:
-        print_notice(f"velocity queue: for more jobs, pass --after {jobs[-1]['cursor']}")
-    return 0
 
 
 def run_job(options: argparse.Namespace) -> int:
