@@ -183,6 +183,8 @@ def test_pause_and_resume(emails, records, run):
     assert [job.id for job in emails.claim_many(2)] == ["invoice"]
     assert records("pause", "emails") == [{"paused": True}] and records()[0]["paused"]
     assert run("resume", "emails")[1] == "resumed queue 'emails'\n"
+    assert emails.paused_topics() == ["new", "welcome"] and not emails.paused()
+    assert run("resume", "emails", "--topic=welcome")[1] == "resumed 1 topic\n"
     assert emails.claim().id == "welcome"
 
 

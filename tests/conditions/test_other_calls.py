@@ -85,7 +85,7 @@ def test_queues(db, backend):
     assert (queue.get("a") is None) == has_rules
     assert queue.settings() == ({"backoff": 2} if has_rules else {})
     assert queue.paused("batch") == len(queue.paused_topics()) == has_rules
-    queue.resume()
+    queue.resume("batch")
     assert not queue.paused("batch")
     assert len(queue.schedules()) == queue.unschedule("tick") == has_rules
     with queue.listener() as listener:

@@ -33,7 +33,7 @@ def work(url: str, directory: str) -> None:
         with contextlib.suppress(velocity.UnavailableError, velocity.ConflictError):
             queue = db.queue("jobs", max_attempts=None)
             if (job := queue.claim(wait=0.05, lease=lease)) is None:
-                queue.resume()
+                queue.resume("notes")
                 if stop.exists() and not queue.jobs.count({"state": {"$ne": "settings"}}):
                     return
                 continue

@@ -122,7 +122,7 @@ def test_waiting_tasks_follow_pauses_keys_and_stored_settings(scratch):
             async with db.transaction() as tx:
                 ids = [await tx.enqueue(queue, n, topic="t", key="k") for n in range(2)]
             assert await queue.claim(wait=0.01) is None and not claiming.done()
-            await queue.resume()
+            await queue.resume("t")
             first, claiming = await claiming, asyncio.create_task(queue.claim("t", wait=None))
             assert first.key == "k" and not await first.fetch_cancelled()
             assert await queue.cancel(ids[0], running=True) and await first.fetch_cancelled()

@@ -219,7 +219,8 @@ def test_a_paused_queue_accepts_jobs_and_settlements_and_resumes_its_workers(que
         waiting = [pool.submit(queue.claim, wait=DEADLINE) for _ in range(2)]
         queue.resume()
         assert {each.result(DEADLINE).body for each in waiting} == {1, 2}
-    assert not queue.paused("other")
+    assert queue.put(3, topic="other") and queue.claim() is None
+    assert queue.paused_topics() == ["other"] and not queue.paused()
 
 
 def test_a_replacement_reschedules_a_job_in_any_state(queue):

@@ -42,7 +42,7 @@ def schedule(d: Dataset) -> bool:
 
 
 def pause(d: Dataset) -> bool:
-    d.cleanup.callback(d.queue.resume)
+    d.cleanup.callback(d.queue.resume, "default")
     return d.queue.pause("default") is None
 
 

@@ -486,7 +486,8 @@ class Queue[Body = Any]:
         """End a pause.
 
         Args:
-            topic: Resume only this topic. None resumes the queue and each of its topics.
+            topic: Resume only this topic. None resumes the queue, but no topic that was paused
+                by name.
 
         Raises:
             QueryError: A topic is given while the entire queue is paused.
@@ -495,7 +496,7 @@ class Queue[Body = Any]:
         if (topic := _optional(topic)) is not None and self.paused():
             raise QueryError(
                 f"cannot resume topic {topic!r}, because all of queue {self.name!r} is paused. "
-                "Resume it without a topic"
+                "Resume the queue first"
             )
         if settings.resume(self._state.jobs, topic):
             self._state.store.publish_rules()

@@ -76,7 +76,7 @@ def pause(jobs: Collection, topic: str | None) -> None:
 
 def resume(jobs: Collection, topic: str | None) -> bool:
     """Return whether a pause has ended."""
-    return jobs.delete_where({**_PAUSES, "topic": topic} if topic else _PAUSES) > 0
+    return jobs.delete_where({"_id": PAUSED + (topic or ""), **_PAUSES}) > 0
 
 
 def is_paused(jobs: Collection, topic: str | None) -> bool:

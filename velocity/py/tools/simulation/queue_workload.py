@@ -144,7 +144,8 @@ class QueueWorkload:
     def drain(self, db: VelocityDB) -> list[str]:
         """Complete the jobs that are ready, and return the ids of those that are unfinished."""
         queue = db.queue(TASKS, lease=60, keep=0)
-        queue.resume()
+        for topic in [None, *queue.paused_topics()]:
+            queue.resume(topic)
         for schedule in queue.schedules():
             queue.unschedule(schedule.name)
         while any(queue.done_many(queue.claim_many(100, renew=False))):
