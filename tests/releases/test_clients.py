@@ -14,7 +14,8 @@ from support.waiting import DEADLINE
 
 pytestmark = pytest.mark.slow
 
-RECORDED_TIMEOUT = 60  # seconds. The responses include the server's configuration.
+# The responses include the server's configuration.
+RECORDED_SETTINGS = 'timeout = 60\nreplication_factor = 3\ndefault_consistency = "local"\n'
 
 
 def check_effects(db, manifest):
@@ -35,7 +36,7 @@ def test_recorded_client_is_served(archive, tmp_path):
     if recording["node"]:
         pytest.importorskip("pysyncobj")
         flags += ["--node-id", "n1"]
-    config = f"timeout = {RECORDED_TIMEOUT}\n{recording.get('grants', '')}"
+    config = RECORDED_SETTINGS + recording.get("grants", "")
     backup = tmp_path / "backup.vdb"
     with ServeProcess(archive.path.parent, "tcp", config, flags) as server:
         url = urlsplit(server.url)
