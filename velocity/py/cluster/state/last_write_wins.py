@@ -138,7 +138,7 @@ class Merger:
                 reader, end = ChangeReader(collection, position), ChangeReader(collection).sequence
                 while reader.sequence < end and reader.read():
                     coalesce_changes(reader, written)
-                return (each for each in collection.get_many(written) if each is not None)
+                return (each for each in collection.get_many(list(written)) if each is not None)
         return collection.scan()
 
     def _advance_horizon(self) -> None:

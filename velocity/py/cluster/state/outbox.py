@@ -252,7 +252,7 @@ class Outbox:
         collection, clock_records = self._db.documents(name), self._db.clock_records(name)
         node, sent = self._merger.name, self._merger.watermarks.get(self._merger.name, 0)
         local = {}
-        for (id, document), record in zip(found.items(), clock_records.get_many(found)):
+        for (id, document), record in zip(found.items(), clock_records.get_many(list(found))):
             stamp = document._stamp
             if stamp > sent and (
                 record is None or clock_of(document, record, node) == (stamp, node)
