@@ -18,6 +18,7 @@ from support.same import same
 from support.waiting import DEADLINE
 from velocity import BatchOperation, Schema
 from velocity._core.document import order_key
+from velocity._core.usage import unchecked
 from velocity.py.api.collection import Collection
 from velocity.py.api.transactions import batch
 from velocity.py.api.writes import filtered_writes
@@ -340,6 +341,6 @@ def test_a_pipeline_removes_a_stored_id_field(others):
     with velocity.open() as db:
         c = db.create_collection("c")
         c.put("names", {f"f{n}": n for n in range(others)})
-        c.put("d", {"_id": "stored", "n": 1})
+        unchecked(c.put, "d", {"_id": "stored", "n": 1})
         c.update("d", [{"$set": {"n": {"$add": ["$n", 1]}}}])
         assert c["d"] == {"n": 2}

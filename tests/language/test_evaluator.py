@@ -14,6 +14,7 @@ from support.random_pipelines import PARTS, STRINGS, UNITS, RandomPipelines
 from velocity import MemoryLimitError, QueryError, QueryTimeoutError, SchemaError
 from velocity._core.engine import Evaluator
 from velocity._core.limits import Limits
+from velocity._core.usage import unchecked
 from velocity.py.api.reads import aggregation
 from velocity.py.embedded import pipelines
 from velocity.py.language import expr_conditions
@@ -72,8 +73,10 @@ def outcome(call, *arguments):
 
 def filled(db, make, count):
     collection = db.create_collection("c")
-    collection.put_many((f"d{n:04}", make.document()) for n in range(count))
-    db.create_collection("other").put_many((id, make.document()) for id in STRINGS[1:7])
+    unchecked(collection.put_many, [(f"d{n:04}", make.document()) for n in range(count)])
+    unchecked(
+        db.create_collection("other").put_many, [(id, make.document()) for id in STRINGS[1:7]]
+    )
     return collection
 
 
@@ -145,7 +148,7 @@ def test_scans_and_cached_columns_are_the_same_as_python(db, seed, noise, seen):
                 expected += errors_of_each_document(collection, pipeline)
         for _ in range(2):  # the second read caches the columns
             assert unordered(outcome(collection.aggregate, pipeline)) in expected, pipeline
-        collection.put("d0000", make.document())
+        unchecked(collection.put, "d0000", make.document())
     assert seen["scans"] > 5 and seen["columns"]
 
 

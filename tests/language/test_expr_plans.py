@@ -7,6 +7,7 @@ import pytest
 
 import velocity
 from support.models.language_edges import OPERATORS, VALUES, WANTED
+from velocity._core.usage import unchecked
 
 
 @pytest.fixture(scope="module")
@@ -89,8 +90,8 @@ def test_the_id_hides_a_stored_field_of_its_name(others):
     with velocity.open() as db:
         some = db.create_collection("some")
         some.put("names", {f"f{n}": n for n in range(others)})
-        some.put("a7", {"n": 1, "_id": {"b": 1}})
-        some.put("b", {"_id": "b7", "n": 1})
+        unchecked(some.put, "a7", {"n": 1, "_id": {"b": 1}})
+        unchecked(some.put, "b", {"_id": "b7", "n": 1})
         for filter, ids in [
             ({"_id": {"$regex": "7$"}}, ["a7"]),
             ({"_id.b": 1}, []),

@@ -10,6 +10,7 @@ import velocity
 from velocity import QueryError
 from velocity._core.engine import tests_any_value as runs_in_core
 from velocity._core.filter import Filter
+from velocity._core.usage import unchecked
 from velocity.py.language.json_schema import compile_schema
 from velocity.py.language.schema_tests import PARTS_MAX
 from velocity.py.language.schema_tests import tests_of as translated
@@ -80,7 +81,7 @@ def test_schemas_agree_with_python(seed):
         each.pop("$x", None)  # only a nested field may have this name
     with velocity.open() as db:
         c = db.create_collection("c")
-        c.put_many(documents.items())
+        unchecked(c.put_many, documents.items())
         for _ in range(rounds):
             spec = schema(rng, rng.randint(1, 3), True)
             check = compile_schema(spec)

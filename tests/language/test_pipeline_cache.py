@@ -13,6 +13,7 @@ from support.random_pipelines import STRINGS, RandomPipelines
 from support.threads import run_threads
 from velocity import QueryError, VelocityError
 from velocity._core.filter import Filter
+from velocity._core.usage import unchecked
 from velocity.py.api.reads import aggregation
 from velocity.py.language.native.program import ACCUMULATORS
 from velocity.py.values.clock import fixed_time
@@ -76,8 +77,10 @@ def varied(spec, make):
 @pytest.mark.parametrize("seed", [1, pytest.param(2, marks=pytest.mark.slow)], indirect=True)
 def test_other_values_give_the_results_of_a_new_pipeline(db, seed):
     make, collection = RandomPipelines(seed, 0.03), db.create_collection("c")
-    collection.put_many((f"d{n}", make.document()) for n in range(8))
-    db.create_collection("other").put_many((id, make.document()) for id in STRINGS[1:7])
+    unchecked(collection.put_many, [(f"d{n}", make.document()) for n in range(8)])
+    unchecked(
+        db.create_collection("other").put_many, [(id, make.document()) for id in STRINGS[1:7]]
+    )
     for _ in range(40 if seed == 1 else 400):
         factor = {"$set": {"x": {"$multiply": ["$n", 2]}, "m": 3}}
         stages = [*make.some(make.stage, 0, 2), factor, {"$match": {"x": {"$gte": 0}}}]
@@ -256,7 +259,7 @@ def matching(collection, expression):
 def test_other_values_give_the_matches_of_a_new_expression(db, seed):
     """Only Python evaluates $let, and a subclass of dict has no shape."""
     make, collection = RandomPipelines(seed, 0.03), db.create_collection("c")
-    collection.put_many((f"d{n}", make.document()) for n in range(8))
+    unchecked(collection.put_many, [(f"d{n}", make.document()) for n in range(8)])
     for _ in range(60 if seed == 1 else 600):
         expression = {"$cond": [make.condition(), {"$lt": [{"$add": ["$n", 1]}, 4]}, 0]}
         for _ in range(3):

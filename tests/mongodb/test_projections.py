@@ -13,6 +13,7 @@ from support.mongodb import TIMEOUT, new_database
 from support.mongodb_traffic import received
 from support.seeds import SEED
 from support.waiting import run_async
+from velocity._core.usage import unchecked
 
 CASES = int(os.environ.get("VELOCITY_TEST_CASES", "150"))
 NAMES = ["a", "a", "b", "b", "c", "_v", "0", "_id"]
@@ -85,7 +86,7 @@ def test_results_equal_those_of_the_embedded_engine(db, scalars):
     with velocity.open() as embedded:
         both = [each.create_collection(name, native_types=True) for each in (embedded, db)]
         for each in both:
-            each.put_many(documents)
+            unchecked(each.put_many, documents)
         for _ in range(CASES):
             check(random, *both)
 

@@ -10,6 +10,7 @@ import velocity
 from support.mongodb import TIMEOUT, new_database
 from support.random_queries import PATTERN_PARTS, STRINGS, RandomQueries
 from support.seeds import SEED
+from velocity._core.usage import unchecked
 from velocity.py.language.expressions.sort import sort_key
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::velocity.UsageWarning")]
@@ -72,7 +73,7 @@ def pair(request):
     with new_database() as url, velocity.connect(url, timeout=TIMEOUT) as db, velocity.open() as e:
         pair = [each.create_collection("things") for each in (e, db)]
         for collection in pair:
-            collection.put_many(documents)
+            unchecked(collection.put_many, documents)
             if request.param == "unindexed":  # MongoDB can neither index nor sort it
                 collection.put("ambiguous", {"a": [{"0": 1}, {"1": 2}]})
         for path in [*POSITIONS, "text", "bytes"] if request.param == "indexed" else ():

@@ -9,6 +9,7 @@ from support.mongodb import TIMEOUT, new_database
 from support.random_reports import RandomReports
 from support.seeds import SEED
 from velocity import QueryError
+from velocity._core.usage import unchecked
 from velocity.py.mongodb.client.transfer import Transfer
 from velocity.py.mongodb.expressions.conditions import translate_condition
 
@@ -35,7 +36,7 @@ def orders(request):
             documents = [(f"{name[0]}{n}", new()) for n in range(count)]
             for each in (own, db):
                 each.create_collection(name, native_types=native_types, shard=shard)
-                each[name].put_many(documents)
+                unchecked(each[name].put_many, documents)
             db[name].put(f"{name[0]}{count}", new(), ttl=1e-6)
         yield own["orders"], db["orders"], RandomReports(SEED + shard, native_types)
 

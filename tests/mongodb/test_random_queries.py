@@ -10,6 +10,7 @@ import velocity
 from support.random_queries import RandomQueries
 from support.seeds import SEED
 from velocity import QueryError, SchemaError
+from velocity._core.usage import unchecked
 from velocity.py.language.expressions.sort import sort_key
 from velocity.py.mongodb.client.transfer import Transfer
 from velocity.py.mongodb.reads.filters import translate_filter
@@ -104,8 +105,8 @@ def test_results_equal_those_of_the_embedded_engine(db, indexes, native_types):
             ours.create_index(fields)
         for number in range(120):
             with suppress(SchemaError):  # it cannot be indexed
-                ours.put(make.choice(["a", "é", "ab"]) + str(number), make.document())
-        theirs.put_many((each.id, each.to_dict()) for each in ours.values())
+                unchecked(ours.put, make.choice(["a", "é", "ab"]) + str(number), make.document())
+        theirs.put_many(ours.values())
         for fields in indexes:
             theirs.create_index(fields)
         differences = []

@@ -9,6 +9,7 @@ import pytest
 import velocity
 from support.models.filter_oracle import matches
 from velocity._core.filter import value_order
+from velocity._core.usage import unchecked
 
 COUNT = 2400  # above the size up to which any scan is cached
 INDEXES = [["n"], ["-few"], ["few", "-n"], ["text"], ["-text"], ["tags"], ["tags", "n"],
@@ -116,7 +117,7 @@ def check(c, stored, filter, sort, limit, offset):
 def compare(c, seed, shapes, between=lambda: None):
     chance = Random(seed)
     documents = {id_of(n): document(chance) for n in range(COUNT)}
-    c.put_many(documents.items())
+    unchecked(c.put_many, documents.items())
     for fields in chance.sample(INDEXES, 6):
         c.create_index(fields)
     c.create_index("n", where={"few": {"$ne": 1}}, name="partial")

@@ -15,6 +15,7 @@ from support.console import attached, console, fetch
 from support.queues import HOUR
 from support.waiting import DEADLINE, eventually
 from velocity import Grant
+from velocity._core.usage import unchecked
 from velocity.py.tools.console import queries, sampler
 
 pytestmark = pytest.mark.skipif(CHROMIUM is None, reason="needs Chromium")
@@ -306,7 +307,7 @@ def test_unusual_documents(browser):
     for _ in range(100):
         deep = {"k": deep}
     with velocity.open() as db, console(db) as page:
-        db.create_collection("names").put("a", {"": 1, "_id": 2})
+        unchecked(db.create_collection("names").put, "a", {"": 1, "_id": 2})
         db.create_collection("deep").put("a", deep)
         db.create_collection("long").put_many({"a": {"s": "x" * 1_000_000}, "last": {}})
         browser.open(data(page.url, "names"))

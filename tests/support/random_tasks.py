@@ -41,15 +41,19 @@ def random_call(rng: random.Random) -> tuple[str, tuple[Any, ...], dict[str, Any
             ("count", (where,), {}),
             ("count", ({**where, "m": 1},), {}),
             ("count", ({"k": {"$nope": 1}},), {}),
-            ("find", (where, "n"), {"limit": 2}),
+            ("find", (where,), {"sort": "n", "limit": 2}),
             ("find", (), {"filter": where, "sort": "-n", "limit": 2, "fields": ["n"]}),
-            ("find", (where, [("m", 1), ("n", 1)]), {}),
-            ("find_one", (where, "n"), {}),
+            ("find", (where,), {"sort": [("m", 1), ("n", 1)]}),
+            ("find_one", (where,), {"sort": "n"}),
             ("find_one", ({"_id": id},), {}),
-            ("find_one_and_update", (where, {"$set": {"k": 3}}, "n"), {}),
-            ("find_one_and_update", (where, {"$inc": {"m": 1}}, "n"), {"return_new": False}),
+            ("find_one_and_update", (where, {"$set": {"k": 3}}), {"sort": "n"}),
+            (
+                "find_one_and_update",
+                (where, {"$inc": {"m": 1}}),
+                {"sort": "n", "return_new": False},
+            ),
             ("find_one_and_update", ({"_id": id}, {"$set": fields(rng)}), {"upsert": True}),
-            ("find_one_and_delete", (where, "n"), {}),
+            ("find_one_and_delete", (where,), {"sort": "n"}),
         ]
     )
 

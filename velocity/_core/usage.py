@@ -7,8 +7,8 @@ Raft log, which may come from a release that accepted them, so it makes those th
 import contextlib
 import os
 import warnings
+from _contextvars import ContextVar  # threading has imported it, unlike contextvars
 from collections.abc import Callable, Mapping
-from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.arguments import has_id_order, is_absent

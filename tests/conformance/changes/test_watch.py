@@ -10,6 +10,7 @@ from support.store import contents
 from support.waiting import DEADLINE, join, run_async
 from support.watching import drain, places, plain, replay, take
 from velocity import BatchOperation, ChangeEvent, DatabaseClosedError, NotFoundError, QueryError
+from velocity._core.usage import unchecked
 
 pytestmark = pytest.mark.needs("watch")
 
@@ -278,7 +279,7 @@ def test_id_filter_also_applies_to_deletes(users, comparable):
     users.put("kept", {"n": 1})
     watch = users.watch({"_id": {"$in": ["a", "kept"]}, "n": {"$gte": 1}})
     either = users.watch({"$or": [{"_id": "b"}, {"n": 5}]})
-    users.put_many([("a", {"n": 1, "_id": "b"}), ("b", {"n": 1}), ("c", {"n": 5})])
+    unchecked(users.put_many, [("a", {"n": 1, "_id": "b"}), ("b", {"n": 1}), ("c", {"n": 5})])
     users.update("a", {"n": 0})
     users.delete_many(["a", "b", "kept"])
     seen = [(event.kind, event.id) for event in drain(watch)]

@@ -9,6 +9,7 @@ import pytest
 
 from support.waiting import run_async
 from velocity import BatchOperation, CASRequest, Compare, Document, QueryError, SchemaError
+from velocity._core.usage import unchecked
 
 ADA = {"name": "Ada", "address": {"city": "London"}}
 DOTTED, OTHER_ID = {"address.city": "Paris"}, {"_id": "ann"}
@@ -184,3 +185,23 @@ def test_dotted_names_and_the_own_id_can_be_stored(db):
     assert users.compare_and_swap("a", users["a"], {"n": 3})
     assert users.compare_and_swap("b", value=DOTTED)
     assert users["a"] == {"_id": "a", **DOTTED, "hosts": {"a.example": 1}, "n": 3}
+
+
+@pytest.mark.needs("synchronous_api")
+def test_a_stored_field_named_id_does_not_block_writes(db):
+    @dataclass
+    class User:
+        n: int = 0
+
+    users, typed = db["users"], db.collection("users", type=User)
+    unchecked(users.put, "old", {**OTHER_ID, **DOTTED})  # as a stored Raft entry does
+    users.put(users["old"])
+    users.update("old", {"n": 1})
+    users.update_where({"_id": "old"}, {"$inc": {"n": 1}})
+    db.batch([BatchOperation("update", "users", filter={"n": 2}, fields={"$inc": {"n": 1}})])
+    db.run_transaction(lambda tx: tx.update("users", "old", {"n": 4}))
+    assert users.compare_and_swap("old", users["old"], {"n": 5})
+    assert users["old"] == {**OTHER_ID, **DOTTED, "n": 5}
+    typed.put("old", typed["old"])
+    typed.update("old", {"$inc": {"n": 1}})
+    assert typed["old"] == User(6)

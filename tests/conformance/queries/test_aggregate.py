@@ -8,6 +8,7 @@ import pytest
 
 from support.waiting import eventually, run_async
 from velocity import DatabaseClosedError, NotFoundError, QueryError
+from velocity._core.usage import unchecked
 
 WHEN = datetime(2026, 3, 5, 13, 45, 30, 250000, tzinfo=UTC)
 JOBS = {
@@ -465,7 +466,7 @@ def test_equal_values_are_one_group(name, before, db):
 
 def test_document_id_hides_a_field_named_id(db):
     some = db.create_collection("some")
-    some.put("a", {"_id": "other", "n": 1})
+    unchecked(some.put, "a", {"_id": "other", "n": 1})
     assert some.aggregate([{"$match": {"_id": "a"}}]) == [{"_id": "a", "n": 1}]
     assert some.aggregate([{"$match": {"n": 1}}]) == [{"_id": "a", "n": 1}]
     assert some.aggregate([{"$group": {"_id": "$_id"}}]) == [{"_id": "a"}]

@@ -8,6 +8,7 @@ import pytest
 import velocity
 from support.waiting import run_async
 from velocity import NotFoundError, Query, QueryError, QueryResult
+from velocity._core.usage import unchecked
 
 
 @pytest.fixture
@@ -222,7 +223,7 @@ def test_ids_in_writes(jobs):
 
 
 def test_a_field_called_id_is_hidden_and_not_indexed(jobs):
-    jobs.put("odd", {"_id": "j001"})
+    unchecked(jobs.put, "odd", {"_id": "j001"})
     assert ids(jobs.find({"_id": "j001"})) == ["j001"]
     with pytest.raises(velocity.SchemaError, match="_id"):
         jobs.create_index("_id")

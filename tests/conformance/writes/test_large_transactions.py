@@ -8,6 +8,7 @@ from support.python_calls import python_calls
 from support.random_queries import PATHS, RandomQueries
 from velocity import ConflictError, QueryError
 from velocity._core.filter import Filter
+from velocity._core.usage import unchecked
 from velocity.py.api.transactions import revalidation
 from velocity.py.language.expressions.sort import sort_key
 
@@ -29,7 +30,7 @@ class Model:
         self.rng, self.token, self.scans = self.queries.random, 0, []
         self.paths = ["number", "text", "time", "tags", *self.rng.sample(PATHS, 4)]
         self.state = {id: self.document() for id in IDS[::3]}
-        db.create_collection("c", native_types=native_types).put_many(self.state)
+        unchecked(db.create_collection("c", native_types=native_types).put_many, self.state)
         self.tx = db.transaction()
 
     def document(self):
@@ -48,7 +49,7 @@ class Model:
             self.tx.update("c", id, changes)
         else:
             self.state[id] = self.document()
-            self.tx.put("c", id, self.state[id])
+            unchecked(self.tx.put, "c", id, self.state[id])
 
     def operand(self, path):
         id = self.rng.choice(list(self.state))

@@ -7,6 +7,7 @@ import pytest
 
 import velocity
 from velocity import QueryError
+from velocity._core.usage import unchecked
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.language.projections import SELECTED_MAX, projection_of
 
@@ -76,7 +77,9 @@ def test_projections_agree_with_python(seed, in_core):
     rng = random.Random(seed)
     with velocity.open() as db:
         c = db.create_collection("c")
-        c.put_many(((f"d{n}", {**fields(rng, 3), "n": n % 2}) for n in range(16)), ttl=3600)
+        unchecked(
+            c.put_many, ((f"d{n}", {**fields(rng, 3), "n": n % 2}) for n in range(16)), ttl=3600
+        )
         c.create_index("n")
         for _ in range(180):
             spec = projection(rng)

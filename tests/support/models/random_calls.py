@@ -302,7 +302,7 @@ class Draw(random.Random):
             steps["scan"] = given(name, **self.bounds()).listed()
             steps["count"] = given(name, self.filter())
             steps["find"] = given(name, self.filter(), **self.page())
-            steps["find_one"] = given(name, self.filter(), self.sort())
+            steps["find_one"] = given(name, self.filter(), sort=self.sort())
         method = self.choice(list(steps))
         return method, self.spoil(steps[method]) if self.random() < 0.2 else steps[method]
 
@@ -407,21 +407,28 @@ GENERATORS = {
     "clear": lambda d: given(),
     "scan": lambda d: given(**d.bounds()).listed(),
     "find": lambda d: given(d.filter(), **d.page()),
-    "find_one": lambda d: given(d.filter(), d.sort(), fields=d.projection()),
+    "find_one": lambda d: given(d.filter(), sort=d.sort(), fields=d.projection()),
     "count": lambda d: given(d.filter()),
     "distinct": lambda d: given(d.one("n", "v", "tags"), d.filter()).then(unordered),
     "aggregate": lambda d: given(d.pipeline()),
     "cursor": lambda d: given(d.filter(), **d.page(), batch_size=2).listed(),
     "aggregate_cursor": lambda d: given(d.pipeline(), batch_size=2).listed(),
-    "explain": lambda d: given(d.filter(), d.sort(), d.limit()).then(lambda p, _: p["returned"]),
+    "explain": lambda d: given(d.filter(), sort=d.sort(), limit=d.limit()).then(
+        lambda p, _: p["returned"]
+    ),
     "search": lambda d: given(d.choice(WORDS), limit=100).then(
         lambda hits, _: unordered((hit.id, hit.highlights) for hit in hits)
     ),
     "watch": watch,
     "find_one_and_update": lambda d: given(
-        d.filter(), d.change(), d.sort(), return_new=d.flag(), fields=d.projection(), ttl=d.ttl()
+        d.filter(),
+        d.change(),
+        sort=d.sort(),
+        return_new=d.flag(),
+        fields=d.projection(),
+        ttl=d.ttl(),
     ),
-    "find_one_and_delete": lambda d: given(d.filter(), d.sort(), fields=d.projection()),
+    "find_one_and_delete": lambda d: given(d.filter(), sort=d.sort(), fields=d.projection()),
     # Whether incrementing several unique values succeeds depends on the order of the matches.
     "update_where": lambda d: d.one(
         given(d.filter(), d.change("m")), given({"_id": d.id()}, d.change(), upsert=True)
