@@ -79,7 +79,7 @@ async def get_order(id: OrderId, shop: Shop) -> Order:
 async def change_order(id: OrderId, patch: OrderPatch, shop: Shop) -> Order:
     """Change only the fields that the request contains."""
     try:
-        await shop.orders.update(id, patch, exclude_unset=True)
+        await shop.orders.update(id, patch)
     except velocity.NotFoundError:
         raise HTTPException(404, "order not found") from None
     return await get_order(id, shop)

@@ -121,13 +121,6 @@ def test_filters_compare_exactly(users, stored, similar):
         assert [users.count({"value": each}) for each in (similar, stored)] == [0, 1]
 
 
-def test_queries_miss_a_new_default(db, users):
-    typed = db.collection("users", type=User)
-    with pytest.warns(velocity.UsageWarning):
-        assert (typed["ada"].plan, typed.count({"plan": "free"})) == ("free", 0)
-    assert typed.fill_defaults() == typed.count({"plan": "free"}) == 1
-
-
 def test_missing_fields_match(users):
     assert users.count({"state": None}) == users.count({"state": {"$ne": "paid"}}) == 1
     assert users.count({"state": {"$ne": "paid", "$exists": True}}) == 0

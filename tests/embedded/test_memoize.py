@@ -354,7 +354,8 @@ def test_typed_results(native_types):
             run_async(price("free"))
 
 
-def test_model_that_becomes_a_dict_warns(db):
-    with pytest.warns(velocity.UsageWarning, match="Price .* as a dict") as caught:
-        assert db.memoize(lambda: {"tea": [Price(2)]})() == {"tea": [{"amount": 2}]}
-    assert caught[0].filename == __file__
+def test_model_that_would_become_a_dict_raises(db):
+    prices = db.memoize(collection="prices")(lambda: {"tea": [Price(2)]})
+    with pytest.raises(SchemaError, match="Price would be returned as a dict.*type="):
+        prices()
+    assert not db["prices"]

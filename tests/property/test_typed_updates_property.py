@@ -72,7 +72,7 @@ def is_readable(typed, id):
 
 
 @pytest.mark.slow
-@pytest.mark.filterwarnings("ignore:some documents", "ignore:the write stores the field")
+@pytest.mark.filterwarnings("ignore:the write stores the field")
 @pytest.mark.parametrize("kind", MODELS)
 def test_no_update_makes_a_document_unreadable(kind):
     with velocity.open() as db:

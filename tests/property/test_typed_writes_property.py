@@ -257,7 +257,6 @@ def run(library, seed, folder):
     rng = random.Random(seed)
     with velocity.open(native_types=rng.random() < 0.5) as db, warnings.catch_warnings():
         warnings.filterwarnings("ignore", "the write stores the field 'password'")
-        warnings.filterwarnings("ignore", "some documents .* lack the field 'note'")  # a factory
         scene = Scene(db, library, rng, folder)
         for _ in range(30):
             id = rng.choice("abc")

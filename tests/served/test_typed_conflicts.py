@@ -71,7 +71,7 @@ def test_a_large_update_gives_up_early_and_batches_finish(db):
 
 
 @pytest.mark.slow
-def test_a_large_update_that_derives_nothing_finishes_with_a_warning(db):
+def test_a_large_update_that_derives_nothing_is_not_written_unvalidated(db):
     count, plain = 3000, db.create_collection("stock")
 
     @dataclasses.dataclass
@@ -87,8 +87,6 @@ def test_a_large_update_that_derives_nothing_finishes_with_a_warning(db):
 
     stock, decrement = db.collection("stock", type=Stock), {"$inc": {"count": -1}}
     plain.put_many((f"{n:04}", {"count": n}) for n in range(1, count + 1))
-    with pytest.warns(velocity.UsageWarning, match="concurrent writes may change"):
-        assert stock.update_where({}, decrement) == count
-    with pytest.raises(velocity.SchemaError, match="negative"):
+    with pytest.raises(velocity.ConflictError, match="pass batch_size"):
         stock.update_where({}, decrement)
-    assert [each["count"] for each in plain.values()] == list(range(count))
+    assert [each["count"] for each in plain.values()] == list(range(1, count + 1))

@@ -22,7 +22,7 @@ def test_samples_and_validation_beyond_query_memory():
         pages = client.create_collection("pages", type=Page)
         pages.put_many((str(n), Page("x" * 100_000)) for n in range(100))
         assert pages.count({"text": "empty"}) == 0
-        with pytest.raises(velocity.MemoryLimitError, match="^the write.*batch_size"):
+        with pytest.raises(velocity.MemoryLimitError, match="Nothing was changed.*batch_size"):
             pages.update_where({}, [{"$set": {"views": 1}}])
         assert pages.update_where({}, [{"$set": {"views": 1}}], batch_size=5) == 100
         assert pages.count({"views": 1}) == 100

@@ -84,25 +84,6 @@ def check_ids(method: str, ids: Any) -> None:
         reject(SchemaError(f"{method} requires an iterable of ids, got a mapping", remedy=remedy))
 
 
-def check_same_id(id: Any, own: str | None) -> None:
-    """Warn if an instance is written under another id than that of its id field."""
-    if own is not None and own != id:
-        _warn(
-            f"the instance is stored under the id {id!r:.80}, but its id field is {own!r:.80}. "
-            "Pass the instance alone to use its own id, or clear that field to store a copy"
-        )
-
-
-def check_empty_id(value: Any) -> None:
-    """Warn if an instance for `add` has an empty `id` that is not the collection's id field."""
-    own = value.get("id") if isinstance(value, Mapping) else getattr(value, "id", True)
-    if own is None or own == "":
-        warn_application(
-            f"the field 'id' of {type(value).__name__} stays empty, because it is not the id "
-            "field. Pass id_field='id' together with type= to fill it with the document's id"
-        )
-
-
 class Absent:
     """An attribute that users of other libraries expect. Its AttributeError has a remedy.
 

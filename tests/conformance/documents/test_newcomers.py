@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from velocity import QueryError, SchemaError, UsageWarning
+from velocity import QueryError, SchemaError
 
 
 @dataclass
@@ -37,8 +37,6 @@ def test_remedies(db):
         db.create_collection("d", Item)
     with pytest.raises(QueryError, match="Copy the id"):
         typed.find(sort="id")
-    with pytest.warns(UsageWarning, match="id_field='id'"):
-        db.collection("c", type=Item).add(Item(3))
 
 
 @pytest.mark.needs("atomic")

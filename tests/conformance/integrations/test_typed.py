@@ -205,9 +205,9 @@ def test_default_hook_takes_precedence(scratch):
     db = scratch.open(default=repr)
     db.create_collection("c")
     orders = db.collection("c", type=Order)
-    with pytest.warns(velocity.UsageWarning, match="a form that Order cannot read"):
+    with pytest.raises(velocity.SchemaError, match="not a valid Order"):
         orders["a"] = Order(Decimal(1), date(2024, 2, 29), UUID(int=5))
-    assert db["c"]["a"]["due"] == "datetime.date(2024, 2, 29)"
+    assert not orders
 
 
 async def typed_by_coroutines(scratch):

@@ -7,15 +7,10 @@ from functools import cached_property
 import pytest
 
 from support.threads import run_threads
-from velocity import Schema, UsageWarning
+from velocity import ConsistencyError, Schema, SchemaError
 
 pydantic = pytest.importorskip("pydantic")
-pytestmark = [
-    pytest.mark.needs("atomic"),
-    pytest.mark.filterwarnings(
-        "error::velocity.UsageWarning", "ignore:created collection .* default consistency level"
-    ),
-]
+pytestmark = pytest.mark.needs("atomic")
 
 
 class Line(pydantic.BaseModel):
@@ -74,7 +69,7 @@ BY_ID = {
     "merge": lambda of: of.update("a", {"fee": 5}),
     "operator": lambda of: of.update("a", {"$inc": {"fee": 5}}),
     "pipeline": lambda of: of.update("a", [{"$set": {"fee": 5}}]),
-    "patch": lambda of: of.update("a", Order(fee=5), exclude_unset=True),
+    "patch": lambda of: of.update("a", Order(fee=5)),
     "assigned": lambda of: of.update("a", {"fee": 5, "total": 0}),
     "upsert": lambda of: of.update("a", {"fee": 5}, upsert=True),
     "swap": lambda of: of.compare_and_swap("a", {"fee": 0}, {"fee": 5}),
@@ -131,21 +126,21 @@ def test_an_empty_update_corrects_untyped_writes(orders):
     assert orders.count({"total": 8}) == 1
 
 
-def test_a_property_that_raises_warns(orders):
-    with pytest.warns(UsageWarning, match="serializing the Order raised"):
+def test_a_property_that_raises_rejects_the_update(orders):
+    with pytest.raises(SchemaError, match="serializing it raised"):
         orders.update("a", {"$set": {"lines.0.count": 0}})
-    assert orders["a"].lines[0].count == 0
+    assert orders["a"].lines[0].count == 1
 
 
 @pytest.mark.parametrize("name", ["merge", "where"])
-def test_an_eventual_collection_recomputes_or_else_warns(db, name):
+def test_an_eventual_collection_recomputes_or_else_raises(db, name):
     """Only a client of a cluster has no conditional writes for it."""
     orders = db.create_collection("orders", type=Order, consistency="eventual")
     orders.put("a", Order())
     try:
         WRITES[name](orders)
-    except UsageWarning as warning:
-        assert "the collection is eventual" in str(warning) and len(db.cluster.members()) > 1
+    except ConsistencyError as error:
+        assert "the collection is eventual" in str(error) and len(db.cluster.members()) > 1
         assert orders["a"].fee == 0
     else:
         assert orders.count({"fee": 5, "total": 5}) == 1

@@ -7,7 +7,8 @@ from uuid import UUID
 import pytest
 
 import velocity
-from velocity import DuplicateKeyError, QueryError, SchemaError, UsageWarning
+from support.waiting import run_async
+from velocity import DuplicateKeyError, QueryError, SchemaError
 
 msgspec = pytest.importorskip("msgspec")
 pydantic = pytest.importorskip("pydantic")
@@ -72,9 +73,10 @@ def test_reads_fill_in_the_fields_and_writes_leave_them_out(db, model):
     assert db["c"][id].fields == {"state": "running"}
     with pytest.raises(DuplicateKeyError):
         jobs.add(job)
-    with pytest.warns(UsageWarning, match="id field"):
-        jobs.put("copy", job)
-    assert jobs["copy"].id == "copy"
+    for write in jobs.put, jobs.insert, lambda *pair: jobs.put_many([pair]):
+        with pytest.raises(SchemaError, match="must be that of the instance"):
+            write("copy", job)
+    assert "copy" not in jobs
 
     stale = jobs.compare_and_swap(id, value=job)
     assert not stale and stale.current_value.version == stale.version == 4
@@ -128,7 +130,7 @@ def test_documents_that_store_an_aliased_id_as_a_field(db):
     plain.put("b", {"id": str(UUID(int=1))})
     things = db.collection("c", type=ByUuid)
     assert [thing.id for thing in things.scan()] == [None, UUID(int=1)]
-    with pytest.warns(UsageWarning):
+    with pytest.raises(SchemaError):
         things["b"] = things["b"]
     assert things["b"].id == UUID(int=1)
 
@@ -142,6 +144,32 @@ def test_id_is_also_stored_if_the_schema_or_an_index_needs_it(db):
     jobs = db.collection("jobs", type=Aliased)
     ids = jobs.add_many([Aliased(), Aliased()])
     assert [each["id"] for each in db["jobs"].scan()] == ids
+
+
+@pytest.mark.needs("unique_indexes", "atomic")
+def test_an_older_handle_follows_the_schema_and_the_indexes(db):
+    jobs = db.create_collection("c", type=Named, **NAMES)
+    index = db["c"].create_index("id", unique=True)
+    jobs.put(Named("a"))
+    jobs.add_many([Named("b")])
+    jobs.update("c", {"state": "new"}, upsert=True)
+    db.run_transaction(lambda tx: jobs.in_transaction(tx).add(Named("d")))
+    assert [each["id"] for each in db["c"].scan()] == ["a", "b", "c", "d"]
+    db["c"].drop_index(index)
+    jobs.put(Named("a"))
+    assert db["c"]["a"].fields == {"state": "open"}
+
+
+def test_an_older_asyncio_handle_follows_the_schema(scratch):
+    async def main():
+        async with scratch.open_async() as db:
+            jobs = await db.create_collection("c", type=Named, **NAMES)
+            await jobs.untyped.evolve({"fields": {"id": {"type": "string", "required": True}}})
+            await jobs.put_many([Named("a")])
+            await jobs.put(Named("b"))
+            return await jobs.untyped.distinct("id")
+
+    assert run_async(main()) == ["a", "b"]
 
 
 def test_id_field_in_a_join_and_in_columns(db):

@@ -82,8 +82,8 @@ def test_an_undeclared_field_warns_before_the_write(db):
         lambda: users.add(sign_up.model_dump()),
         lambda: users.put("a", sign_up),
         lambda: users.put_many({"a": sign_up.model_dump()}),
-        lambda: users.update("a", sign_up, exclude_unset=True),
-        lambda: users.update_where({}, {"$set": sign_up}, exclude_unset=False),
+        lambda: users.update("a", sign_up),
+        lambda: users.update_where({}, sign_up, exclude_unset=False),
         lambda: users.compare_and_swap("a", {"email": "a"}, sign_up),
     ):
         with warnings.catch_warnings():
@@ -98,8 +98,8 @@ def test_an_undeclared_field_warns_before_the_write(db):
     [
         lambda users, value: users.put("a", value),
         lambda users, value: users.put_many({"a": value.model_dump()}),
-        lambda users, value: users.update("a", value, exclude_unset=True),
-        lambda users, value: users.update_where({}, {"$set": value}, exclude_unset=False),
+        lambda users, value: users.update("a", value),
+        lambda users, value: users.update_where({}, value, exclude_unset=False),
         lambda users, value: users.compare_and_swap("a", {"email": "b"}, value),
     ],
     ids=["put", "dict", "update", "update_where", "swap"],
@@ -122,7 +122,7 @@ def test_an_update_that_names_an_undeclared_field_stores_it_with_a_warning(db):
     orders.put("a", Order())
     for update, name in (
         ({"note": 1}, "note"),
-        ({"$set": {"payment.note": 1}}, "payment.note"),
+        ({"$set": {"payment": {"note": 1}}}, "payment.note"),
         ({"$push": {"others": {"note": 1}}}, "others.note"),
     ):
         with pytest.warns(UsageWarning, match=f"stores the field '{name}'"):
@@ -179,7 +179,7 @@ def test_a_value_that_reads_back_as_another_warns_before_the_write(db, changes, 
     for write in (
         lambda: orders.put("a", Order(**changes)),
         lambda: orders.update("a", changes),
-        lambda: orders.update("a", Order(**changes), exclude_unset=True),
+        lambda: orders.update("a", Order(**changes)),
         lambda: orders.find_one_and_update({}, {"$set": changes}),
         lambda: db.queue("q", type=Order).put(Order(**changes)),
     ):
@@ -202,16 +202,16 @@ def test_an_instance_that_each_read_would_change_is_rejected(db, instance):
     assert typed.untyped["a"].version == 1
 
 
-def test_the_input_of_such_a_validator_is_stored_with_a_warning(db):
+def test_the_input_of_such_a_validator_is_written_only_through_untyped(db):
     charges = db.create_collection("c", type=Charge)
-    with pytest.warns(UsageWarning, match="'amount' is stored as it was given"):
+    with pytest.raises(SchemaError, match="'amount' would read back as another value"):
         charges.put("a", {"amount": 1990})
-    assert charges.untyped["a"].to_dict() == {"amount": 1990, "note": "none"}
+    charges.untyped.insert("a", {"amount": 1990})
     charges.update("a", [{"$set": {"note": "paid"}}])
     assert charges["a"] == Charge(amount=1990, note="paid")
 
 
-def test_a_value_that_every_read_replaces_warns(db):
+def test_a_value_that_every_read_replaces_is_rejected(db):
     counter = itertools.count()
 
     @dataclasses.dataclass
@@ -222,9 +222,9 @@ def test_a_value_that_every_read_replaces_warns(db):
             self.stamp = next(counter)
 
     stamped = db.create_collection("c", type=Stamped)
-    with pytest.warns(UsageWarning, match="'stamp' reads back as another value each time"):
+    with pytest.raises(SchemaError, match="'stamp' would read back as another value each time"):
         stamped.put("a", Stamped())
-    assert "a" in stamped
+    assert not stamped
 
 
 class Status(enum.Enum):
@@ -267,16 +267,14 @@ def test_an_update_leaves_the_values_of_other_writers(db):
     assert shared.untyped["a"].to_dict() == stored | {"n": 2}
 
 
-def test_items_that_a_validator_rearranges_keep_their_own_fields(db):
+def test_a_validator_must_not_rearrange_what_an_update_keeps(db):
     shared = db.create_collection("c", type=Shared)
     shared.untyped.put("a", {"people": PEOPLE, "counts": {}})
-    with pytest.warns(UsageWarning, match="rearranges its items"):
+    with pytest.raises(SchemaError, match="rearranges the items"):
         shared.update("a", {"$push": {"people": {"name": "cy"}}})
-    assert shared.untyped["a"]["people"] == [*PEOPLE, {"name": "cy"}]
-    for _ in range(2):
-        with pytest.warns(UsageWarning, match="changes the keys"):
-            shared.update("a", {"$inc": {"counts.K": 1}})
-    assert shared["a"].counts == {"k": 2}
+    with pytest.raises(SchemaError, match="changes the keys"):
+        shared.update("a", {"$inc": {"counts.K": 1}})
+    assert shared.untyped["a"].version == 1
 
 
 def test_a_missing_optional_field_stays_missing(db):
@@ -299,7 +297,7 @@ def test_each_operator_stores_the_fields_of_a_subclass_with_a_warning(db):
     for write in (
         lambda: carts.update("a", {"$push": {"lines": Secret(1)}}, upsert=True),
         lambda: carts.update("a", {"lines": [Secret(1)]}),
-        lambda: lines.update("a", {"$setOnInsert": Secret(1)}, upsert=True),
+        lambda: lines.update("a", Secret(1), upsert=True),
     ):
         with pytest.warns(UsageWarning, match="stores the field '(lines.)?password'"):
             write()
@@ -307,16 +305,16 @@ def test_each_operator_stores_the_fields_of_a_subclass_with_a_warning(db):
     assert carts.untyped["a"]["lines"] == [lines.untyped["a"]] == [stored]
 
 
-def test_a_property_that_raises_leaves_the_rule_in_force(db):
+def test_a_property_that_raises_rejects_the_write(db):
     class Player(User):
         @pydantic.computed_field
         def ratio(self) -> float:
             return 1 / 0
 
     players = db.create_collection("c", type=Player)
-    with pytest.warns(UsageWarning, match="raised ZeroDivisionError|stores the field 'note'"):
-        players.put("a", {"email": "A", "note": 1})
-    assert players.untyped["a"] == {"email": "a", "token": str(players["a"].token), "note": 1}
+    with pytest.raises(SchemaError, match="raised ZeroDivisionError"):
+        players.put("a", {"email": "A"})
+    assert not players
 
 
 def test_the_rows_of_a_table_are_validated_first(db):
@@ -333,7 +331,7 @@ def test_an_empty_update_validates_older_documents(db):
     users = db.create_collection("c", type=User)
     users.untyped.put("a", {"email": "A", "fax": "555"})
     assert users.update_where({}, {}, batch_size=10) == 1
-    assert users.count({"email": "a", "token": users["a"].token, "fax": "555"}) == 1
+    assert users.untyped["a"] == {"email": "a", "token": str(users["a"].token), "fax": "555"}
 
 
 @pytest.mark.needs("unique_indexes")
@@ -353,7 +351,7 @@ def test_a_validator_protects_a_unique_index(db):
 
 
 @pytest.mark.needs("unique_indexes")
-def test_a_unique_index_on_the_strings_of_decimals_warns(db):
+def test_a_unique_index_on_the_strings_of_decimals_is_rejected(db):
     class Item(BaseModel):
         sku: str = ""
         size: Decimal
@@ -361,17 +359,15 @@ def test_a_unique_index_on_the_strings_of_decimals_warns(db):
 
     items = db.create_collection("c", type=Item, native_types=False)
     for fields, where in ("size", None), (["sku", "-size"], None), ("sku", {"size": Decimal(1)}):
-        with pytest.warns(UsageWarning, match="cannot compare 'size' by value"):
-            items.create_index(fields, unique=True, where=where, name="checked")
-        items.drop_index("checked")
+        with pytest.raises(SchemaError, match="cannot compare 'size' by value"):
+            items.create_index(fields, unique=True, where=where)
+    assert not items.indexes
     items.create_index("price", unique=True)
     items.add({"size": 1, "price": "1.0"})
     with pytest.raises(UniqueError):
         items.add({"size": 2, "price": "1.00"})
     items.untyped.create_index("size", unique=True)
-    for call in lambda: db.collection("c", type=Item), lambda: items.create_index("size", True):
-        with pytest.warns(UsageWarning, match="cannot compare 'size' by value"):
-            call()
+    assert len(db.collection("c", type=Item)) == 1
 
 
 @pytest.mark.slow

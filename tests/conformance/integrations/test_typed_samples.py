@@ -1,14 +1,14 @@
-"""Queries warn if the stored documents disagree with the model."""
+"""A query raises if it disagrees with the model, or if the stored documents do."""
 
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, time, timedelta, timezone
-from typing import Annotated
+from typing import Annotated, Any
 from uuid import UUID, uuid4
 
 import pytest
 
 from support.waiting import DEADLINE, run_async
-from velocity import QueryError, SchemaError, UsageWarning
+from velocity import QueryError, SchemaError
 
 pydantic = pytest.importorskip("pydantic")
 
@@ -45,33 +45,62 @@ def users(db):
     return db.create_collection("c", type=User)
 
 
+MISSPELT = [
+    lambda c: c.count({"$or": [{"nmae": "Ann"}]}),
+    lambda c: c.count({"$expr": {"$ifNull": ["$nmae", True]}}),
+    lambda c: c.find(sort="-nmae"),
+    lambda c: c.find(fields=["name", "-nmae"]),
+    lambda c: c.find_one(fields={"name": 1, "nmae": 1}),
+    lambda c: c.find({"lines": {"$not": {"$elemMatch": {"cuont": 1}}}}),
+    lambda c: c.distinct("lines.cuont"),
+    lambda c: c.create_index("nmae"),
+    lambda c: c.watch({"nmae": "Ann"}),
+    lambda c: c.aggregate([{"$unwind": "$lines"}, {"$group": {"_id": "$lines.cuont"}}]),
+    lambda c: c.aggregate([{"$set": {"n": 1}}, {"$facet": {"a": [{"$sort": {"nmae": 1}}]}}]),
+    lambda c: c.delete_where({"nmae": {"$ne": "Ann"}}),
+    lambda c: c.update_where({"$nor": [{"nmae": "Ann"}]}, {"name": "Bo"}, batch_size=5),
+    lambda c: c.update("a", {"$set": {"nmae": "Bo"}}),
+    lambda c: c.update("a", {"$unset": {"nmae": ""}}),
+    lambda c: c.update("a", {"$rename": {"note": "nmae"}}),
+    lambda c: c.update("a", {"$pull": {"lines": {"cuont": {"$ne": 1}}}}),
+    lambda c: c.update("a", {"$set": {"lines.$[x].count": 2}}, array_filters=[{"x.cuont": None}]),
+    lambda c: c.update("a", [{"$set": {"note": "$nmae"}}]),
+]
+
+
 def test_misspelt_path(users):
     users.put("a", User(name="Ann", lines=[Line()]))
-    assert users.count({"settings.any": None, "lines.0.count": 1, "lines": {"$size": 1}}) == 1
-    for query in (
-        lambda: users.count({"$or": [{"nmae": "Ann"}]}),
-        lambda: users.find(sort="-nmae"),
-        lambda: users.find({"lines": {"$elemMatch": {"cuont": 1}}}),
-        lambda: users.distinct("lines.cuont"),
-        lambda: users.aggregate([{"$group": {"_id": "$nmae"}}]),
-        lambda: users.delete_where({"nmae": "Ann"}),
-    ):
-        with pytest.warns(UsageWarning, match="Did you mean '(name|count)'"):
-            query()
-    for filter in {"nmae": {"$ne": "Ann"}}, {"nmae": None}, {"$nor": [{"nmae": "Ann"}]}:
-        with pytest.raises(QueryError, match="'nmae' is not a field of User"):
-            users.delete_where(filter)
-        with pytest.raises(QueryError):
-            users.update_where(filter, {"name": "Bo"}, batch_size=5)
-    assert users["a"].name == "Ann"
+    users.untyped.put("old", users.untyped["a"].to_dict() | {"nmae": "Bo"})
+    for _ in range(2):
+        assert users.count({"settings.any": None, "lines.0.count": 1, "lines": {"$size": 1}}) == 2
+        for query in MISSPELT:
+            with pytest.raises(QueryError, match="not a field of.*Did you mean '(name|count)'"):
+                query(users)
+    with pytest.raises(QueryError, match="'name.first' is not a field of str"):
+        users.count({"name.first": None})
+    assert [each.version for each in users.untyped.values()] == [1, 1]
+    assert users.untyped.count({"nmae": "Bo"}) == 1
 
 
-def test_undeclared_path_that_one_document_has(users):
-    users.untyped.put_many({str(n): {"name": "", f"rare{n % 300}": 1} for n in range(300)})
-    assert [users.count({f"rare{n}": 1}) for n in range(0, 300, 30)] == [1] * 10
+def test_paths_that_a_model_allows(db):
+    class Open(pydantic.BaseModel, extra="allow"):
+        pass
+
+    class Thing(pydantic.BaseModel):
+        anything: Any = None
+        open: Open | None = pydantic.Field(default_factory=lambda: None)
+        either: Line | Event | None = None
+        wrapped: Annotated[int | None, pydantic.PlainSerializer(lambda n: {"n": n})] = None
+
+    things = db.create_collection("c", type=Thing)
+    things.untyped.put("a", {})
+    names = "anything.a.b", "open.a", "either.count", "either.clock", "wrapped.n"
+    assert things.count(dict.fromkeys(names)) == 1
+    stages = [{"$set": {"n": 1}}, {"$match": {"n": 1}}, {"$count": "all"}, {"$sort": {"all": 1}}]
+    assert things.aggregate(stages) == [{"all": 1}]
 
 
-def test_new_field_with_a_default(db, users):
+def test_query_on_a_default_that_is_not_stored(db, users):
     users.untyped.put("a", OLD, ttl=3600)
     assert users.count({"note": None, "credits": {"$exists": False}}) == 1
     queries = (
@@ -79,14 +108,61 @@ def test_new_field_with_a_default(db, users):
         lambda: users.count({"lines.count": 1}),
         lambda: users.find(sort="token"),
         lambda: users.aggregate([{"$match": {"$expr": {"$eq": ["$credits", 10]}}}]),
-        lambda: users.update("a", {"$inc": {"credits": -1}}),
+        lambda: users.delete_where({"credits": {"$ne": 10}}) == 0,
     )
     for query in queries * 2:
-        with pytest.raises(UsageWarning, match=r"fill_defaults\(\)"):
+        with pytest.raises(QueryError, match=r"fill_defaults\(\)"):
             query()
     assert (users.fill_defaults(), users.fill_defaults()) == (1, 0)
     assert all(query() for query in queries)
-    assert users["a"].credits == 9 and users.untyped["a"].expires
+    assert users.untyped["a"].expires
+
+
+class Account(pydantic.BaseModel):
+    credits: int = 10
+    tags: list[str] = ["new"]
+    limits: dict[str, int] = {"day": 5}
+    lines: list[Line] = []
+
+
+SPEND = {"$inc": {"credits": -1}}
+
+
+@pytest.mark.needs("atomic")
+@pytest.mark.parametrize(
+    ("update", "changes"),
+    [
+        (SPEND, {"credits": 9}),
+        ({"$max": {"credits": 3}, "$push": {"tags": "a"}}, {"tags": ["new", "a"]}),
+        ({"$set": {"limits.week": 9}}, {"limits": {"day": 5, "week": 9}}),
+        ({"$mul": {"lines.$[].count": 2}}, {"lines": [{"count": 2}, {"count": 6}]}),
+        ([{"$set": {"credits": {"$add": ["$credits", 1]}}}], {"credits": 11}),
+    ],
+)
+def test_an_update_starts_from_the_value_that_a_read_returns(db, update, changes):
+    accounts, old = db.create_collection("c", type=Account), {"lines": [{}, {"count": 3}]}
+    for write in (
+        lambda: accounts.update("a", update),
+        lambda: accounts.update("a", update, upsert=True),
+        lambda: accounts.update_where({}, update),
+        lambda: accounts.update_where({}, update, batch_size=5),
+        lambda: accounts.find_one_and_update({}, update),
+        lambda: db.run_transaction(lambda tx: accounts.in_transaction(tx).update("a", update)),
+    ):
+        for stored in old, Account(**old).model_dump():
+            version = accounts.untyped.put("a", stored)
+            write()
+            assert accounts["a"] == Account(**old | changes)
+            assert accounts.untyped["a"].version == version + 1
+
+
+@pytest.mark.needs("atomic")
+def test_concurrent_increments_start_from_the_default_once(db):
+    accounts = db.create_collection("c", type=Account)
+    accounts.untyped.put("a", {})
+    with ThreadPoolExecutor(4) as pool:
+        versions = sorted(pool.map(lambda _: accounts.update("a", SPEND), range(8)))
+    assert versions == [*range(2, 10)] and accounts.untyped["a"] == {"credits": 2}
 
 
 @pytest.mark.needs("lasting_handles")
@@ -137,7 +213,7 @@ def test_times_that_are_compared_as_strings(db):
         {"filter": {"local": {"$gte": datetime(2026, 3, 1)}}},
         {"sort": "clock"},
     ):
-        with pytest.warns(UsageWarning, match="compared as strings"):
+        with pytest.raises(QueryError, match="compared as strings"):
             events.find(**query)
 
 
@@ -147,12 +223,12 @@ def test_asyncio(scratch):
         async with scratch.open_async() as db:
             users = await db.create_collection("c", type=User)
             await users.untyped.put("a", OLD)
-            with pytest.warns(UsageWarning, match="fill_defaults") as caught:
+            with pytest.raises(QueryError, match="fill_defaults"):
                 await users.count({"credits": 10})
-            assert caught[0].filename == __file__
+            assert [await users.update("a", SPEND) for _ in range(2)] == [2, 3]
             for write in users.delete_where, users.find_one_and_delete:
                 with pytest.raises(QueryError):
                     await write({"nmae": None})
-            return await users.fill_defaults(), await users.count({"credits": 10})
+            return await users.fill_defaults(), await users.count({"credits": 8})
 
     assert run_async(main()) == (1, 1)

@@ -10,7 +10,7 @@ from typing import TypedDict
 import pytest
 
 from support.waiting import run_async
-from velocity import NotFoundError, QueryError, SchemaError, UsageWarning
+from velocity import BatchOperation, NotFoundError, QueryError, SchemaError
 from velocity.py.api.typed.origins import TRACKED
 
 pydantic = pytest.importorskip("pydantic")
@@ -48,7 +48,7 @@ UPDATES = [
 INVALID = [
     {"title": None},
     {"$unset": {"title": ""}},
-    {"$rename": {"title": "name"}},
+    {"$rename": {"title": "credits"}},
     {"$inc": {"credits": -21}},
     {"$push": {"tags": None}},
     {"$set": {"tags.3": "after a gap"}},
@@ -100,7 +100,7 @@ def test_unreadable_document_can_be_repaired_in_steps(tasks):
     tasks.untyped.put("a", {"name": "old", "credits": -1})
     with pytest.raises(SchemaError):
         tasks.update("a", {"tags": None})
-    tasks.update("a", {"$rename": {"name": "title"}})
+    tasks.update("a", {"title": "old"})
     tasks.update("a", {"credits": 0})
     assert tasks["a"] == Task(title="old")
 
@@ -143,8 +143,8 @@ def test_asyncio(scratch):
                 await update(tasks, SPEND)
                 with pytest.raises(SchemaError):
                     await update(tasks, {"tags": None})
-                with pytest.raises(UsageWarning):
-                    await update(tasks, Patch(title="new"))
+                await update(tasks, Patch(title="new"))
+                await update(tasks.untyped, Patch(title="old"))
             with pytest.raises(SchemaError):
                 await tasks.put("a", await tasks.find_one(fields=["title"]))
             async with db.transaction() as tx:
@@ -158,17 +158,33 @@ def test_asyncio(scratch):
 @atomic
 def test_patch_model(tasks):
     for n, update in enumerate(UPDATES):
-        for patch in Patch(title="new"), Task(title="new"), {"$set": Patch(title="new")}:
-            with pytest.raises(UsageWarning, match="'tags'. Pass exclude_unset"):
-                update(tasks, patch)
-        update(tasks, Patch(title=str(n)), exclude_unset=True)
-        assert tasks["a"] == STORED.model_copy(update={"title": str(n)})
-    with pytest.raises(UsageWarning, match="'tags'"):
-        tasks.compare_and_swap("a", {"credits": 20}, Patch(title="new"))
-    with pytest.raises(QueryError, match="which fields were set"):
-        tasks.update("a", Slotted("new"), exclude_unset=True)
+        title = str(n)
+        for patch in Patch(title=title), Task(title=title), {"$set": Patch(title=title)}:
+            for handle in tasks, tasks.untyped:
+                tasks.put("a", STORED)
+                update(handle, patch)
+                assert tasks["a"] == STORED.model_copy(update={"title": title})
+    assert tasks.compare_and_swap("a", {"credits": 20}, Patch(title="new"))
+    assert tasks["a"] == STORED.model_copy(update={"title": "new"})
     tasks.update("a", Patch(), exclude_unset=False)
-    assert tasks["a"] == Task(title="6", credits=20)
+    assert tasks["a"] == Task(title="new", credits=20)
+
+
+@atomic
+def test_patch_model_in_other_calls(db, tasks):
+    patch = Patch(title="new")
+    operation = BatchOperation("update", "c", "a", patch)
+    for write in (
+        lambda: db.update("c", "a", fields=patch),
+        lambda: db.batch([operation]),
+        lambda: db.transact([], [operation]),
+        lambda: db.run_transaction(lambda tx: tx.update("c", "a", patch)),
+        lambda: db.run_transaction(lambda tx: tx.update("c", "a", {"$set": patch})),
+        lambda: db.run_transaction(lambda tx: tasks.in_transaction(tx).update("a", patch)),
+    ):
+        tasks.put("a", STORED)
+        write()
+        assert tasks["a"] == STORED.model_copy(update={"title": "new"})
 
 
 @atomic
@@ -179,13 +195,13 @@ def test_partial_instance_cannot_overwrite_its_document(db, tasks):
         for write in (
             other.put,
             tasks.replace,
-            tasks.update,
+            lambda *pair: tasks.update(*pair, exclude_unset=False),
             lambda *pair: tasks.put_many([("b", STORED), pair]),
             lambda id, value: tasks.compare_and_swap(id, {"title": "old"}, value),
         ):
             with pytest.raises(SchemaError, match="read with fields="):
                 write("a", part)
-        with pytest.raises(UsageWarning, match="read with fields="):
+        with pytest.raises(SchemaError, match="read with fields="):
             tasks.update_where({}, part, exclude_unset=False)
     assert dict(tasks) == {"a": STORED}
 
@@ -195,7 +211,7 @@ def test_harmless_writes_of_partial_instances(tasks):
     part = tasks.find_one(fields=["title"])
     part.title = "new"
     tasks.put("copy", part)
-    tasks.update("a", part, exclude_unset=True)
+    tasks.update("a", part)
     assert tasks["a"] == STORED.model_copy(update={"title": "new"})
     collected = id(tasks.find_one(fields=["title"]).model_fields_set)
     assert collected not in TRACKED
@@ -203,8 +219,8 @@ def test_harmless_writes_of_partial_instances(tasks):
 
 def test_partial_instance_without_weak_references(db, tasks):
     slotted = db.collection("c", type=Slotted, version_field="version")
-    with pytest.raises(UsageWarning, match="read with fields="):
-        slotted.put("a", slotted.find_one(fields=["title"]))
+    with pytest.raises(SchemaError, match="read with fields="):
+        slotted.put("a", copy.copy(slotted.find_one(fields=["title"])))
     assert tasks["a"] == STORED
 
 
@@ -216,7 +232,7 @@ def test_copy_of_a_partial_model(tasks):
             with pytest.raises(SchemaError, match="read with fields="):
                 tasks.put("a", each)
     assert made == Task(title="new") and b"velocity" not in pickle.dumps(made)
-    tasks.update("a", made, exclude_unset=True)
+    tasks.update("a", made)
     assert tasks["a"] == STORED.model_copy(update={"title": "new"})
     tasks.put("a", made.model_copy(update={"tags": [], "credits": 1}))
     assert tasks["a"] == Task(title="new", credits=1)
@@ -235,11 +251,10 @@ class Keys(TypedDict, total=False):
 
 @pytest.mark.parametrize("model", [Plain, Slotted, Keys])
 @pytest.mark.needs("lasting_handles")
-def test_partial_instance_is_recognized_by_its_values(db, tasks, model):
+def test_partial_instance_of_another_class(db, tasks, model):
     typed, replace = db.collection("c", type=model), dict if model is Keys else dataclasses.replace
-    for changes in {}, {"title": "new"}:
-        with pytest.raises(UsageWarning, match="read with fields="):
-            typed.put("a", replace(typed.find_one(fields=["title"]), **changes))
+    with pytest.raises(SchemaError, match="read with fields="):
+        typed.put("a", typed.find_one(fields=["title"]))
     assert tasks["a"] == STORED
     typed.update("a", {"title": "old"})
     typed.put("a", replace(typed["a"], credits=0))
@@ -256,8 +271,8 @@ def test_current_date_needs_a_time_zone(db):
 
     times = db.create_collection("c", type=Times)
     times.put("a", Times())
-    for name, error in ("day", QueryError), ("local", QueryError), ("naive", UsageWarning):
-        with pytest.raises(error, match=r"Use \$set"):
+    for name in "day", "local", "naive":
+        with pytest.raises(QueryError, match=r"Use \$set"):
             times.update("a", {"$currentDate": {name: True}})
     assert times.update("a", {"$currentDate": {"aware": True}}) == 2
 
@@ -280,6 +295,6 @@ def test_nested_patch_model(db):
 
     boards = db.create_collection("c", type=Board)
     boards.put("a", Board(top=STORED))
-    with pytest.raises(UsageWarning, match="replaces all of 'top'"):
-        boards.update("a", BoardPatch(top=Patch(title="new")), exclude_unset=True)
-    assert boards.update("a", Board(top=Task(title="new")), exclude_unset=True) == 2
+    with pytest.raises(QueryError, match="would replace all of 'top'"):
+        boards.update("a", BoardPatch(top=Patch(title="new")))
+    assert boards.update("a", Board(top=Task(title="new"))) == 2

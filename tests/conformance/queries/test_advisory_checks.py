@@ -8,7 +8,7 @@ import pytest
 
 from support.store import OWNERS
 from support.waiting import run_async
-from velocity import UsageWarning
+from velocity import QueryError, UsageWarning
 
 pytestmark = pytest.mark.needs(
     "native_types", "atomic", "queries_in_transactions", "all_permissions"
@@ -101,7 +101,7 @@ def test_a_join_forgets_the_model_of_a_migrated_collection(scratch):
     prices.put("a", Price(Decimal("1.5")))
     orders = db.create_collection("orders", native_types=True)
     pipeline = [{"$unionWith": "prices"}, {"$group": {"_id": None, "sum": {"$sum": "$amount"}}}]
-    with pytest.raises(UsageWarning, match="the join"):
+    with pytest.raises(QueryError, match="the join"):
         orders.aggregate(pipeline)
     prices.untyped.migrate_types({"amount": "decimal"})
     assert orders.aggregate(pipeline)[0]["sum"] == Decimal("1.5")

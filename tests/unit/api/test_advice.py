@@ -43,11 +43,13 @@ def test_a_field_map_is_not_a_schema(db, schema):
         db.create_collection("people", schema)
 
 
-def test_a_field_map_that_is_also_a_schema_warns(db):
-    with pytest.warns(velocity.UsageWarning, match="named 'string' and has no fields"):
-        people = db.create_collection("people", {"name": "string"})
-    with pytest.warns(velocity.UsageWarning, match="named 'INT' and has no fields"):
+def test_a_field_map_that_could_be_a_schema_is_rejected(db):
+    with pytest.raises(velocity.SchemaError, match="named 'string' and has no fields"):
+        db.create_collection("people", {"name": "string"})
+    people = db.create_collection("people")
+    with pytest.raises(velocity.SchemaError, match="named 'INT' and has no fields"):
         people.evolve({"name": "INT"})
+    assert people.schema is None
     for intended in ({"name": "people"}, velocity.Schema("date"), {"name": "date", "fields": {}}):
         people.evolve(intended)
 

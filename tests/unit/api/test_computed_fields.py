@@ -1,11 +1,10 @@
-"""A query on a computed field warns if updates cannot recompute its stored value."""
+"""A query on a computed field raises if updates cannot recompute its stored value."""
 
 import pytest
 
 import velocity
 
 pydantic = pytest.importorskip("pydantic")
-pytestmark = pytest.mark.filterwarnings("error::velocity.UsageWarning")
 
 
 class Box(pydantic.BaseModel):
@@ -29,13 +28,13 @@ QUERIES = {
 
 
 @pytest.mark.parametrize("query", QUERIES.values(), ids=QUERIES)
-def test_only_a_query_on_a_computed_field_warns(query):
+def test_only_a_query_on_a_computed_field_raises(query):
     with velocity.open() as db:
         boxes = db.create_collection("boxes", type=Box)
         boxes.put("a", Box(Size=1, inner=[Box(Size=1)]))
         boxes.update("a", {"size": 5})
         query(boxes, "size")
         query(boxes, "Size")
-        with pytest.raises(velocity.UsageWarning, match="twice' is a computed field"):
+        with pytest.raises(velocity.QueryError, match="twice' is a computed field"):
             query(boxes, "twice")
         assert boxes["a"].twice == 10

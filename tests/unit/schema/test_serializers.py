@@ -52,7 +52,7 @@ def test_masked_value_is_not_written_silently(db):
         lambda: payees.put("a", secret),
         lambda: payees.add_many([Payee(cards=[Card(number="1234")])]),
         lambda: payees.update("a", {"account": "1234"}),
-        lambda: payees.update("a", secret, exclude_unset=True),
+        lambda: payees.update("a", secret),
         lambda: payees.update("a", [{"$set": {"account": "1234"}}]),
         lambda: payees.update_where({}, {"$push": {"cards": {"number": "1234"}}}),
         lambda: payees.find_one_and_update({}, {"$set": {"cards": [Card(number="1234")]}}),

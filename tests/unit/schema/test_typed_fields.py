@@ -131,12 +131,12 @@ def test_bound_of_another_kind_is_rejected(make):
             pages.count({name: {"$gt": datetime(2022, 1, 1, 5, tzinfo=UTC)}})
 
 
-def test_validator_that_changes_its_own_result_is_not_applied_to_an_update(make):
+def test_validator_that_changes_its_own_result_rejects_an_update(make):
     hashed = Annotated[str, pydantic.AfterValidator(lambda text: f"h({text})")]
     logins = make(pydantic.create_model("Login", password=(hashed, ...)))
-    with pytest.warns(UsageWarning, match="'password' is stored as it was given"):
+    with pytest.raises(SchemaError, match="'password' would read back as another value"):
         logins.update("a", {"password": "x"}, upsert=True)
-    assert logins["a"].password == "h(x)"
+    assert not logins
 
 
 class Login(BaseModel):

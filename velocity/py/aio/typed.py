@@ -11,7 +11,7 @@ import asyncio
 import copy
 from collections.abc import AsyncIterator, Callable, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any, Concatenate, overload
+from typing import TYPE_CHECKING, Any, Concatenate, NamedTuple, overload
 
 from velocity._core.document import Document
 from velocity._core.engine import QueryResult, WouldBlock
@@ -51,17 +51,18 @@ def _plan(name: str, convert: Any, /, *args: Any, **options: Any) -> tuple[Any, 
     return name, convert, args, given(options)
 
 
-def _plan_steps(write: Callable[[], Any]) -> tuple[Any, ...]:
-    """Replaces TypedDocuments._steps."""
-    return None, write, (), {}
+class _Steps(NamedTuple):
+    """Replaces TypedDocuments._steps, in a method or in the conversion of its call's result."""
+
+    write: Callable[[], Any]
 
 
-def _unless_on_loop[R](read: Callable[[str], R], id: str) -> R:
-    """Replaces TypedDocuments._read_stored. The pairs of `put_many` are built in a thread."""
+def _unless_on_loop[**P, R](read: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
+    """Replaces the reads that a write may need. The pairs of `put_many` are built in a thread."""
     try:
         asyncio.get_running_loop()
     except RuntimeError:
-        return read(id)
+        return read(*args, **kwargs)
     raise WouldBlock
 
 
@@ -93,8 +94,9 @@ class AsyncTypedDocuments[Sync: TypedDocuments[Any], T](AsyncWrapper[Sync]):
         self._planner: Any = copy.copy(sync)
         self._planner._direct = None
         self._checks: list[Check] = []  # those of the call that is being planned
-        vars(self._planner).update(_call=_plan, _steps=_plan_steps, _review=self._checks.extend)
+        vars(self._planner).update(_call=_plan, _steps=_Steps, _review=self._checks.extend)
         self._planner._read_stored = partial(_unless_on_loop, sync._read_stored)
+        self._planner._read_definition = partial(_unless_on_loop, sync._read_definition)
 
     def _method(self, name: str) -> Callable[..., Any]:
         """Return the untyped method of this name."""
@@ -102,7 +104,7 @@ class AsyncTypedDocuments[Sync: TypedDocuments[Any], T](AsyncWrapper[Sync]):
 
     async def _forward(self, name: str, /, *args: Any, **kwargs: Any) -> Any:
         try:
-            verb, convert, arguments, options = getattr(self._planner, name)(*args, **kwargs)
+            plan = getattr(self._planner, name)(*args, **kwargs)
         except WouldBlock:
             return await self._runner.wait_or_stop(
                 partial(getattr(self._sync, name), *args, **kwargs)
@@ -111,13 +113,15 @@ class AsyncTypedDocuments[Sync: TypedDocuments[Any], T](AsyncWrapper[Sync]):
             checks, self._checks[:] = self._checks[:], ()
         if checks:
             await review(self._sync._sampler, self._sync._collection, checks, self._runner)
-        if verb is None:
-            run = self._runner.wait_or_stop if METHODS[name].bounded else self._runner.wait
-            return await run(convert)
-        result = await self._method(verb)(*arguments, **options)
-        if isinstance(result, (list, QueryResult)) and len(result) > ITEMS_MAX:
-            return await self._runner.wait(convert, result)
-        return convert(result)
+        if type(plan) is not _Steps:
+            verb, convert, arguments, options = plan
+            result = await self._method(verb)(*arguments, **options)
+            if isinstance(result, (list, QueryResult)) and len(result) > ITEMS_MAX:
+                return await self._runner.wait(convert, result)
+            if type(plan := convert(result)) is not _Steps:
+                return plan
+        run = self._runner.wait_or_stop if METHODS[name].bounded else self._runner.wait
+        return await run(plan.write)
 
     @overload
     async def get(self, id: Id, default: None = None, *, consistency: Level = None) -> T | None: ...
@@ -234,6 +238,7 @@ class AsyncTypedCollection[T](
         self._inline = copy.copy(sync)
         self._inline.untyped = untyped._runner.inline
         vars(self._inline)["_review"] = partial(_review_inline, sync._sampler)
+        vars(self._inline)["_read_definition"] = self._planner._read_definition
 
     def __repr__(self) -> str:
         return f"<velocity.aio.AsyncTypedCollection {self.name!r} of {self.type.__name__}>"

@@ -42,6 +42,7 @@ SCAN_BURST = 256  # documents that a scan yields before other tasks get to run
 
 _DOCUMENT_WRITES = {name for name, method in METHODS.items() if method.writes_documents}
 CLAIMS = method_names(claims=True)
+_HAVE_FORMS = _DOCUMENT_WRITES | method_names(changes_catalog=True)
 _TAKE_OPERATIONS = method_names(takes_operations=True)
 
 type Async[S, **P, T] = Callable[Concatenate["AsyncWrapper[S]", P], Coroutine[Any, Any, T]]
@@ -153,7 +154,7 @@ def _run(
     runner, sync = wrapper._runner, wrapper._sync
     if (
         not runner.barriers
-        and (name not in _DOCUMENT_WRITES or is_plain(name, args, kwargs))
+        and (name not in _HAVE_FORMS or is_plain(name, args, kwargs))
         and not (own_blocks() and _may_write(name, args, kwargs))  # the blocking call checks that
     ):
         _check_arguments(sync, name, args, kwargs)

@@ -1,6 +1,6 @@
 """Forms of calls that a handle rewrites as plainer ones, before its backend sees them.
 
-`upsert`, mappings of documents and `batch_size` are thus implemented once, for all backends.
+`upsert`, patches, mappings of documents and `batch_size` are implemented once, for all backends.
 """
 
 from __future__ import annotations
@@ -12,10 +12,11 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import check_write, checked_pair
 from velocity._core.errors import DuplicateKeyError, NotFoundError
+from velocity._core.foreign import set_fields
 from velocity._core.limits import within
 from velocity.py.api.checks.arguments import CHECKS
 from velocity.py.api.checks.usage import check_query, query_of
-from velocity.py.api.methods import Access, method_names
+from velocity.py.api.methods import Access, Target, method_names
 from velocity.py.language.id_field import ID
 from velocity.py.runtime.deferred import Deferred
 
@@ -27,10 +28,16 @@ else:
 
 
 _TAKE_PAIRS = method_names(by_id="many", access=Access.WRITE, removes=False)
+_DEFINITIONS = method_names(target=Target.COLLECTION, changes_catalog=True)
+_UPDATES = {"update": "fields", "update_where": "fields", "find_one_and_update": "update"}
 
 
 def is_plain(name: str, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> bool:
     """Whether a call of a collection's method can be sent as it is."""
+    if name in _DEFINITIONS:  # see DefinitionChanges
+        return False
+    if name in _UPDATES and (len(args) < 2 or type(args[1]) not in (dict, list)):
+        return False
     if name == "update":
         return "upsert" not in kwargs
     if name in _TAKE_PAIRS:
@@ -52,6 +59,23 @@ def takes_pairs[**P, T](method: Callable[P, T]) -> Callable[P, T]:
 
     wrapper: Callable[..., T] = call
     return wrapper
+
+
+def accepts_patch[**P, T](method: Callable[P, T]) -> Callable[P, T]:
+    """Reduce an update that is a pydantic instance to the fields that were set in it."""
+    run: Callable[..., T] = method
+    keyword = _UPDATES[method.__name__]
+
+    @wraps(method)
+    def call(*args: Any, **kwargs: Any) -> T:
+        if len(args) > 2:
+            if type(args[2]) is not dict:
+                args = *args[:2], set_fields(args[2]), *args[3:]
+        elif keyword in kwargs:
+            kwargs[keyword] = set_fields(kwargs[keyword])
+        return run(*args, **kwargs)
+
+    return call
 
 
 def accepts_batch_size[**P](method: Callable[P, int]) -> Callable[P, int]:

@@ -411,6 +411,27 @@ class Call(NamedTuple):
         return self.function(self.handle, *self.args, **self.kwargs)
 
 
+class DefinitionChanges:
+    """Shows that this process has changed a schema or an index, through any handle.
+
+    Attributes:
+        last: An object that each such call replaces.
+    """
+
+    last = object()
+
+    @classmethod
+    def noting[**P, T](cls, method: Callable[P, T]) -> Callable[P, T]:
+        @wraps(method)
+        def call(*args: P.args, **kwargs: P.kwargs) -> T:
+            try:
+                return method(*args, **kwargs)
+            finally:
+                cls.last = object()
+
+        return call
+
+
 def intercepted[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     """Mark a method of the table whose calls go through the handle's `_intercept`, unless the
     handle's `_intercepts` is false.
@@ -460,4 +481,5 @@ def intercepted[**P, T](function: Callable[P, T]) -> Callable[P, T]:
         return as_parts(handle.name, kwargs.get("fields"), result) if projects else result
 
     wrapper: Callable[..., T] = bounded_call if method.bounded else call
-    return wrapper
+    is_definition = method.changes_catalog and method.target is Target.COLLECTION
+    return DefinitionChanges.noting(wrapper) if is_definition else wrapper

@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from velocity._core.foreign import TimeToLive
+from velocity._core.foreign import TimeToLive, set_fields
 from velocity.py.language.arguments import has_operators
 
 
@@ -37,6 +37,10 @@ class BatchOperation:
     limit: int | None = None
     upsert: bool = False
     array_filters: Sequence[Mapping[str, Any]] | None = None
+
+    def __post_init__(self) -> None:
+        if self.kind == "update" and type(self.fields) is not dict:
+            object.__setattr__(self, "fields", set_fields(self.fields))
 
     @property
     def reads(self) -> bool:

@@ -9,7 +9,6 @@ from velocity._core.document import Document
 from velocity._core.errors import SchemaError
 from velocity._core.instances import INVALID, BindingBase, Special
 from velocity._core.suggestions import similar
-from velocity._core.usage import warn_application
 from velocity.py.schema.field_rules import Certain, rule_of
 from velocity.py.schema.models import reader_of
 from velocity.py.schema.native import after_read, before_write
@@ -131,17 +130,7 @@ class Binding[T](BindingBase[T]):
         """The general path of `fields`, given the stored form of the value."""
         if type(fields) is dict and declared.defaults:
             fields = self._with_schema_defaults(fields, declared)
-        try:
-            write = ValidatedWrite(self, declared, id, fields)
-        except INVALID:
-            if self.form.default is None:
-                raise
-            warn_application(  # the application may read it in another way
-                f"the {type(value).__name__} is stored in a form that {self.model.__name__} cannot "
-                "read. Check its values, and the results of the database's `default` function"
-            )
-            return fields
-        return write.of_value(value, read_stored)
+        return ValidatedWrite(self, declared, id, fields).of_value(value, read_stored)
 
     def _with_schema_defaults(self, fields: dict[str, Any], declared: Declarations) -> Any:
         given = {self.root.names.get(name, name) for name in fields}
@@ -151,6 +140,8 @@ class Binding[T](BindingBase[T]):
         """Like `fields`, for the stored form of a new document. Its undeclared fields stay."""
         try:
             given = self._with_schema_defaults(fields, declared)
+            if self.id and self.id.stored in declared.names:
+                given |= self._stored(id, {}, declared.names)
             return ValidatedWrite(self, declared, id, given).of_document()
         except INVALID as error:
             raise self._invalid(collection, id, error) from error

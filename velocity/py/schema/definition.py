@@ -13,7 +13,7 @@ from velocity._core.codec import Codec, SchemaCheck
 from velocity._core.errors import SchemaError
 from velocity._core.foreign import plain
 from velocity._core.suggestions import similar
-from velocity._core.usage import warn_application
+from velocity._core.usage import reject
 from velocity.py.schema.field_type import FieldType
 from velocity.py.values.equality import copied, values_equal
 from velocity.py.values.native import has_native
@@ -230,10 +230,9 @@ class Schema:
                 error.amend(remedy=f"Put the fields under 'fields', as in {example}")
             raise
         if "fields" not in d and schema.name.upper() in FieldType.__members__:
-            warn_application(
-                f"this schema is named {schema.name!r} and has no fields. To declare the field "
-                f"'name', pass {{'fields': {{'name': {schema.name!r}}}}}"
-            )
+            problem = f"this schema is named {schema.name!r} and has no fields"
+            declared = {"fields": {"name": schema.name}}
+            reject(SchemaError(problem, remedy=f"To declare the field 'name', pass {declared}"))
         fields = d.get("fields", {})
         if not isinstance(fields, Mapping):
             kind = type(fields).__name__

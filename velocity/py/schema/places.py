@@ -291,6 +291,39 @@ class Place:
         """Whether reads of the objects here skip a field of this name."""
         return name not in self.names and self._ignores_undeclared and name not in self._tags
 
+    def find_undeclared(self, path: str) -> tuple[str, Place] | None:
+        """Return the first part of a stored path that the model rules out, and its parent."""
+        place, names = self, path.split(".")
+        for depth, name in enumerate(names, 1):
+            is_root = name == "root" and place._unwrapped is not place
+            is_position = (name.isdigit() and place.element is not place) or name.startswith("$")
+            if not is_root and not is_position:
+                parent = place.innermost
+                if parent._declares_all and name not in parent.names and name not in parent._tags:
+                    return ".".join(names[:depth]), parent
+                if name in parent._serialized:
+                    break
+            elif is_root and place.has_serializers:
+                break
+            place = place.child(name)[1]
+        return None
+
+    @cached_property
+    def _declares_all(self) -> bool:
+        """Whether the values here have no other fields than `names`."""
+        hints = self._unwrapped.hints
+        return bool(hints) and all(_declares_all(_class_of(hint)) for hint in hints)
+
+    @cached_property
+    def _serialized(self) -> frozenset[str]:
+        """The stored names of the fields whose serializers may store any value."""
+        codecs = map(codec_of, filter(is_pydantic, self._own_classes))
+        return frozenset(
+            codec.stored_name(name, codec.fields[name])
+            for codec in codecs
+            for name in codec.serialized & codec.fields.keys()
+        )
+
     @cached_property
     def _tags(self) -> set[str]:
         """The names of the fields that identify the msgspec structs here."""
@@ -471,6 +504,16 @@ def _ignores_undeclared(kind: Any) -> bool:
         return codec_of(kind).extra == "ignore" and not codec_of(kind).may_be_scalar
     config = getattr(kind, "__struct_config__", None)
     return not issubclass(kind, Mapping) and not (config and config.forbid_unknown_fields)
+
+
+def _declares_all(kind: Any) -> bool:
+    """False for a class that accepts undeclared fields, or whose stored form is not known."""
+    if kind is None or kind in PRIMITIVES:
+        return kind is not None
+    if is_pydantic(kind):
+        return codec_of(kind).extra != "allow" and not codec_of(kind).may_be_scalar
+    no_extras = getattr(typing, "NoExtraItems", None)
+    return bool(stored_names(kind)) and getattr(kind, "__extra_items__", no_extras) is no_extras
 
 
 def _item_hints(hint: Any) -> list[Any]:

@@ -4,7 +4,6 @@ from collections import defaultdict, deque
 from collections.abc import Mapping
 from typing import Any
 
-from velocity._core.usage import warn_application
 from velocity.py.schema.places import Place
 from velocity.py.values.equality import values_equal
 
@@ -43,11 +42,10 @@ class Retainer:
                 ]
         if not self._has_more(place, given):
             return validated
-        warn_application(
-            "a list or dict is stored as it was given, because a validator rearranges its items, "
-            "which have fields that the model does not write. Write the items in their final form"
+        raise ValueError(
+            "a validator rearranges the items of a list or dict, which have fields that the model "
+            "does not write. Write the items in their final form"
         )
-        return given
 
     def _merge_object(
         self,
@@ -104,11 +102,9 @@ def with_untouched(place: Place, validated: Any, given: Any, old: Any, old_valid
     if not all(type(each) is dict for each in (validated, given, old, old_validated)):
         return validated
     if not place.names and given.keys() - validated.keys() and validated.keys() - given.keys():
-        warn_application(  # the next update of that key would not find its value
-            "an update is stored as it was given, because a validator changes the keys that it "
-            "writes. Pass the keys in their final form"
+        raise ValueError(  # the next update of that key would not find its value
+            "a validator changes the keys that the update writes. Pass the keys in their final form"
         )
-        return given
     shared = (given.keys() & old.keys() & old_validated.keys()) - place.computed
     return {
         name: with_untouched(place.child(name)[1], new, given[name], old[name], old_validated[name])

@@ -9,11 +9,9 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
 from velocity._core.instances import INVALID
-from velocity._core.usage import warn_application
 from velocity.py.schema.differences import (
     Cause,
     Difference,
-    attributes_by_name,
     differences,
     value_at,
     warn_of_ignored_field,
@@ -35,11 +33,15 @@ class Declarations:
         names: These are stored even if they are the id field, or the model lacks them.
         defaults: Those of the schema, which take precedence over the model's.
         allowed: The fields of a strict schema. None means any.
+        change: The last change of a definition in this process before they were read.
+        expires: When they must be read again, by `time.monotonic`.
     """
 
     names: set[str] = field(default_factory=set)
     defaults: dict[str, Any] = field(default_factory=dict)
     allowed: frozenset[str] | None = None
+    change: object = None
+    expires: float = 0.0
 
 
 class ValidatedWrite:
@@ -93,39 +95,20 @@ class ValidatedWrite:
         given, root = self._given, self._binding.root
         validated = self._dumped()
         if old is not None and not values_equal(validated, given):
+            old_validated = None
             with suppress(*INVALID):  # the update repairs the document
                 before = ValidatedWrite(self._binding, self._declared, self._id, old, self._version)
-                old_validated = before._dumped(quietly=True)
+                old_validated = before._dumped()
+            if old_validated is not None:
                 validated = with_untouched(root, validated, given, old, old_validated)
         return self._stable(self._retaining(validated, given), is_validated, old or {})
 
-    def _dumped(self, quietly: bool = False) -> Any:
+    def _dumped(self) -> Any:
         """Return the stored form of the instance."""
-        binding = self._binding
         try:
-            return binding._stored(self._id, self._instance, self._declared.names)
+            return self._binding._stored(self._id, self._instance, self._declared.names)
         except Exception as error:  # a property or a serializer may raise anything
-            if not quietly:
-                warn_application(
-                    f"some values are stored as they were given, because serializing the "
-                    f"{binding.model.__name__} raised {error!r:.200}"
-                )
-        if type(self._given) is not dict:
-            return self._given
-        root = binding.root
-        model: Any = binding.model
-        attributes = attributes_by_name(model) or {}
-        fields = {name: each for name, each in self._given.items() if not root.ignores(name)}
-        for name, attribute in attributes.items():
-            stored, place = root.child(name)
-            if stored != name:
-                fields.pop(name, None)
-            elif attribute is None and name in self._given:
-                fields[name] = self._given[name]
-            elif attribute is not None and name not in root.excluded:
-                with suppress(Exception):
-                    fields[name] = place.encode(getattr(self._instance, attribute))
-        return fields
+            raise ValueError(f"serializing it raised {error!r:.200}") from error
 
     def _retaining(self, validated: Any, present: Any, adds_none: bool = False) -> Any:
         """Add the given fields that the model does not write. See `Retainer.merge`."""
@@ -150,10 +133,11 @@ class ValidatedWrite:
             return fields
         volatile = changes.keys() & self._changes(given).keys()
         for path in volatile:
-            warn_application(
-                f"{changes[path].field!r:.80} reads back as another value each time, so queries "
-                "do not agree with reads. Set it before the write, and not in a validator"
-            )
+            if changes[path].cause is Cause.VALIDATION:
+                raise ValueError(
+                    f"{changes[path].field!r:.80} would read back as another value each time. Set "
+                    "it before the write, and not in a validator"
+                )
         unstable = [each for path, each in changes.items() if path not in volatile]
         for each in unstable:
             if not values_equal(value_at(given, each.path[:1]), value_at(old, each.path[:1])):
@@ -166,14 +150,14 @@ class ValidatedWrite:
         return stable if self._changes(stable).keys() <= volatile else given
 
     def _report(self, change: Difference, is_validated: bool) -> None:
-        """A value that has already been validated is changed by every read and write."""
-        if not is_validated:
-            Difference(change.path, Cause.VALIDATION).warn()
-        elif change.cause is Cause.VALIDATION:
+        """The given value is kept in place of one that a serializer would mask or round."""
+        if change.cause is Cause.VALIDATION:
             raise ValueError(
                 f"{change.field!r:.80} would read back as another value, because its validation "
-                "changes its own result. Convert the value before you build the instance"
+                "changes its own result. Convert the value before the write, and not in a validator"
             )
+        if not is_validated:
+            Difference(change.path, Cause.VALIDATION).warn()
 
     def _changes(self, fields: Any) -> dict[Any, Difference]:
         """Return how these fields would be read unlike the instance, by top-level path."""

@@ -846,6 +846,7 @@ cdef class CollectionBase:
             return self._upsert(id, fields, ttl=ttl, array_filters=array_filters,
                                 consistency=consistency)
         if not is_ordinary_update(fields):
+            fields = set_fields(fields)
             check_update(fields, id)
         if has_operators(fields) or array_filters is not None:
             changes = None if array_filters is not None else simple_changes(fields)

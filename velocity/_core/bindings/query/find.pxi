@@ -505,6 +505,8 @@ cdef class QueryBase(QueryExecutor):
                                                    array_filters=array_filters,
                                                    consistency=consistency)
         check_write(self)
+        if type(update) is not dict:
+            update = set_fields(update)
         check_filtered_write(filter, update)
         check_operands(self, filter)
         if consistency is not None:

@@ -446,6 +446,8 @@ cdef class MatchWriter(QueryBase):
         cdef Py_ssize_t count
         if (timeout is None and batch_size is None and is_ordinary_call(self, consistency)
                 and not has_moved(self)):
+            if type(fields) is not dict:
+                fields = set_fields(fields)
             check_filtered_write(filter, fields)
             check_operands(self, filter)
             count = write_few(self, filter, fields, array_filters, limit, upsert)

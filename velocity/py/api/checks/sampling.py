@@ -16,6 +16,7 @@ from velocity._core.usage import advisory, warn_application
 from velocity.py.language.arguments import ANY_ORDER
 
 if TYPE_CHECKING:
+    from velocity._core.document import Document
     from velocity.py.api.collection import Collection
     from velocity.py.schema.places import Place
 
@@ -120,17 +121,16 @@ def sampler_of(collection: Collection) -> Sampler:
     return collection._sampler
 
 
-def sample(collection: Collection, path: str, filter: Any = None) -> list[dict[str, Any]]:
-    """Return some documents, with only the field in which a path starts. With a filter, the
-    first match suffices, because finding more could take a scan of the collection."""
+def sample(collection: Collection, path: str) -> list[Document]:
+    """Return some documents, with only the field in which a path starts."""
     found = collection.find(
-        ANY_ORDER if filter is None else filter,
-        limit=SAMPLE_MAX if filter is None else 1,
+        ANY_ORDER,
+        limit=SAMPLE_MAX,
         fields=[path.partition(".")[0]],
         consistency="local" if collection._level else None,  # it must not need a quorum
         timeout=SAMPLE_TIMEOUT,
     )
-    return [each.to_dict() for each in found]
+    return found.documents
 
 
 def values_at(value: Any, names: Sequence[str]) -> Iterator[Any]:
@@ -148,5 +148,7 @@ def values_at(value: Any, names: Sequence[str]) -> Iterator[Any]:
 def sampled_values(collection: Collection, path: str) -> list[Any]:
     """Return the values other than None that a sample has at a path."""
     names = path.split(".")
-    values = (each for fields in sample(collection, path) for each in values_at(fields, names))
+    values = (
+        each for found in sample(collection, path) for each in values_at(found.to_dict(), names)
+    )
     return [each for each in values if each is not None]

@@ -49,6 +49,7 @@ def memoize(
             consists of all arguments, which must be picklable.
         type: The function's return type, such as a model, `list[Model]` or `Model | None`. Results
             are then stored as in a typed collection, and one that is not valid is computed again.
+            Without it, a result that contains a model raises `SchemaError`.
 
     Returns:
         The decorated function, which also has `cache_info` and `cache_clear`.

@@ -33,7 +33,7 @@ from velocity._core.usage import unchecked
 from velocity.py.api.memoized import CacheInfo
 from velocity.py.api.memoized.identity import functions_of
 from velocity.py.api.memoized.ids import id_of
-from velocity.py.api.memoized.models import result_binding, stored_result, warn_of_models
+from velocity.py.api.memoized.models import reject_models, result_binding, stored_result
 from velocity.py.api.writes.attempts import ATTEMPTS_MAX
 from velocity.py.runtime.threads import native_lock
 
@@ -130,7 +130,7 @@ class _ResultCache:
             return stored_result(self.binding, self.results.name, id, result)
         fields = plain({_RESULT: result}, self.results._backend.default, self.results._native_types)
         if fields[_RESULT] is not result:
-            warn_of_models(self.name, result)
+            reject_models(result)
         return fields
 
     def begin_computation(self, id: str, ended: int, owner: object) -> Future[None] | None:

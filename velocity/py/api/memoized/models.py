@@ -4,8 +4,8 @@ import dataclasses
 from collections.abc import Mapping
 from typing import Any
 
+from velocity._core.errors import SchemaError
 from velocity._core.foreign import CONTAINERS_MAX, Default, fields_of
-from velocity._core.usage import warn_application
 
 
 def result_binding(field: str, hint: Any, default: Default | None) -> Any:
@@ -23,16 +23,15 @@ def stored_result(binding: Any, collection: str, id: str, result: Any) -> Any:
     return binding.fields(collection, id, binding.model(result), Declarations(), new=True)
 
 
-def warn_of_models(function: str, result: Any) -> None:
-    """Warn if a result has an instance that would be returned as a dict."""
+def reject_models(result: Any) -> None:
+    """Raise SchemaError if a result has an instance that would be returned as a dict."""
     values = [result]
     for value in values:  # grows during the loop
         if isinstance(value, (Mapping, list, tuple)):
             if len(values) < CONTAINERS_MAX:
                 values += value.values() if isinstance(value, Mapping) else value
         elif fields_of(value) is not None:
-            warn_application(
-                f"memoize returns the {type(value).__name__} in the result of {function} as a "
-                "dict. Pass the function's return type as type= to get instances"
+            raise SchemaError(
+                f"its {type(value).__name__} would be returned as a dict",
+                remedy="Pass the function's return type to memoize as type=",
             )
-            return

@@ -23,6 +23,7 @@ from velocity.py.schema.models import Reader, value_reader
 from velocity.py.schema.native import after_read
 from velocity.py.schema.places import Place
 from velocity.py.schema.stored import PRIMITIVES
+from velocity.py.schema.validated import Declarations
 
 _ASSIGNING = frozenset("$set $setOnInsert $addFields $min $max $push $addToSet".split())
 
@@ -32,27 +33,27 @@ class Assignments:
 
     Args:
         binding: Its model.
-        known: The top-level fields that its schema and indexes declare.
+        declared: What its schema and indexes declare.
     """
 
-    def __init__(self, binding: Binding[Any], known: set[str]) -> None:
-        self._binding, self._root, self._known = binding, binding.root, known
+    def __init__(self, binding: Binding[Any], declared: Declarations) -> None:
+        self._binding, self._root, self._declared = binding, binding.root, declared
 
-    def check(self, update: Any, exclude_unset: bool | None = None) -> None:
+    def check(self, update: Any, exclude_unset: bool = True) -> None:
         """Check fields, an instance, operators or a pipeline."""
         if isinstance(update, (list, tuple)):
             for stage in update:
-                self._check_operators(stage, is_stage=True)
+                self._check_operators(stage, exclude_unset, is_stage=True)
         elif isinstance(update, Mapping):
             self._check_value(self._root, update, ())
-            self._check_operators(update, is_stage=False)
+            self._check_operators(update, exclude_unset, is_stage=False)
         else:
             self._check_patch(update, exclude_unset)
 
-    def _check_operators(self, update: Any, is_stage: bool) -> None:
+    def _check_operators(self, update: Any, exclude_unset: bool, is_stage: bool) -> None:
         for operator in _ASSIGNING & update.keys() if isinstance(update, Mapping) else ():
             if not isinstance(changes := update[operator], Mapping):
-                self._check_patch(changes, None)
+                self._check_patch(changes, exclude_unset and operator == "$set")
                 continue
             for path, value in changes.items():
                 if operator in ("$push", "$addToSet"):
@@ -60,7 +61,7 @@ class Assignments:
                 if not is_stage or not (isinstance(value, Mapping) or str(value).startswith("$")):
                     self._check_path(self._root, str(path).split("."), value, ())
 
-    def _check_patch(self, patch: Any, exclude_unset: bool | None) -> None:
+    def _check_patch(self, patch: Any, exclude_unset: bool) -> None:
         was_set = getattr(patch, "model_fields_set", None) if exclude_unset else None
         for name, value in (fields_for(patch, self._binding.model) or {}).items():
             if was_set is not None and name not in was_set and name in type(patch).model_fields:
@@ -82,7 +83,7 @@ class Assignments:
         self._check_value(place, value, path)
 
     def _is_ignored(self, place: Place, name: Any) -> bool:
-        is_known = place is self._root and (name in self._known or name == ID)
+        is_known = place is self._root and (name in self._declared.names or name == ID)
         return place.ignores(name) and not is_known and "." not in str(name)  # see check_update
 
     def _check_value(self, place: Place, value: Any, path: Path) -> None:

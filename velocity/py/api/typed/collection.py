@@ -17,7 +17,6 @@ from collections.abc import (
 from contextlib import suppress
 from decimal import Decimal
 from functools import cache, partial
-from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Unpack, cast, overload
 
 from velocity._core.document import Document
@@ -31,7 +30,7 @@ from velocity._core.errors import NOTHING_CHANGED, NotFoundError, SchemaError
 from velocity._core.foreign import TimeToLive
 from velocity._core.limits import within
 from velocity._core.reprs import lazy_repr
-from velocity._core.usage import warn_application
+from velocity.py.api.checks import paths
 from velocity.py.api.checks.arguments import takes_keywords
 from velocity.py.api.checks.usage import argument_checks
 from velocity.py.api.collection import (
@@ -56,9 +55,15 @@ from velocity.py.api.typed.documents import Id, TypedDocuments, TypedTransaction
 from velocity.py.api.typed.filters import stored_filter
 from velocity.py.api.typed.pipelines import stored_pipeline, stored_projection
 from velocity.py.api.typed.results import TypedChangeEvent, TypedSearchHit, TypedWatch
-from velocity.py.api.typed.unique import unique_index_problem
-from velocity.py.api.typed.updates import stored_array_filters
-from velocity.py.api.typed.validation import REVALIDATION, Validate, ValidatedClaim, ValidatedUpdate
+from velocity.py.api.typed.unique import check_unique_index
+from velocity.py.api.typed.validation import (
+    REVALIDATION,
+    Start,
+    Validate,
+    ValidatedClaim,
+    ValidatedUpdate,
+    as_given,
+)
 from velocity.py.api.writes.batched_writes import write_all
 from velocity.py.api.writes.filtered_writes import (
     CompiledUpdate,
@@ -71,6 +76,7 @@ from velocity.py.language.id_field import ID
 from velocity.py.language.projections import returned_part
 from velocity.py.language.updates import Change
 from velocity.py.language.upsert import new_document
+from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import signed_fields
 from velocity.py.records.results import CASRequest
 from velocity.py.schema.binding import Binding
@@ -83,7 +89,6 @@ from velocity.py.values.native import has_native
 if TYPE_CHECKING:
     from velocity.py.api.transactions.transaction import Transaction
     from velocity.py.records.change_event import ChangeEvent
-    from velocity.py.records.enums import Consistency
     from velocity.py.records.importing import ImportOptions, ImportReport, Paths
     from velocity.py.records.index_info import IndexInfo
     from velocity.py.schema.definition import Schema
@@ -102,8 +107,8 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
 
     Reads and writes raise `SchemaError` for a document that is not valid for the type, and have
     then changed nothing. Stored fields that the type does not declare are ignored, and are lost if
-    the instance is written back. A query whose result would depend on the order of values that are
-    stored as strings, such as `Decimal`, raises `QueryError`.
+    the instance is written back. A query raises `QueryError` for a path that the type does not
+    declare, or if its result would depend on the order of values that are stored as strings.
 
     Attributes:
         untyped: The underlying `Collection`.
@@ -138,32 +143,35 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         check_write(self.untyped)
         return write()
 
-    def _update_validated(self, validate: Validate, key: str, update: Any, **options: Any) -> int:
+    def _update_validated(
+        self, validate: Validate, start: Start, key: str, update: Any, **options: Any
+    ) -> int:
         def run(of: Collection) -> int:
             filters = options.get("array_filters")
-            compiled = ValidatedUpdate(validate, of, update, None, filters)
+            compiled = ValidatedUpdate(validate, start, of, update, None, filters)
             return validated_writes.update_one(of, key, compiled, options.get("ttl"))
 
         return self._atomic("update", run, options.get("consistency"))
 
+    def _update_if_stored(
+        self, key: str, update: Any, starts: list[str], otherwise: Callable[[], int], **options: Any
+    ) -> int:
+        if (
+            type(key) is not str
+            or self.consistency is Consistency.EVENTUAL
+            or _has_wildcard(starts)
+        ):
+            return self._steps(otherwise)
+
+        def version(found: Document | None) -> int:
+            return self._steps(otherwise) if found is None else found.version
+
+        stored = {ID: key} | {path: {"$exists": True} for path in starts}
+        return self._call("find_one_and_update", version, stored, update, fields=[ID], **options)
+
     def _swap_validated(self, validate: Validate, request: CASRequest, **options: Any) -> CASResult:
         run = partial(validated_writes.swap, request=request, validate=validate)
         return self._atomic("compare_and_swap", run, **options)
-
-    def _read_definition(self) -> None:
-        """Read what the schema and the indexes declare, and warn of a misleading unique index."""
-        schema, indexes = self.untyped.schema, self.untyped.indexes
-        fields = {} if schema is None else schema.fields
-        indexed = {
-            path.removeprefix("-").partition(".")[0] for index in indexes for path in index.fields
-        }
-        declared = self._declared
-        declared.names.update(fields, indexed)
-        declared.defaults = given({name: each.default for name, each in fields.items()})
-        declared.allowed = frozenset(fields) if schema is not None and schema.strict else None
-        for index in filter(attrgetter("unique"), indexes):
-            if problem := unique_index_problem(self._binding.root, index.fields, index.where):
-                warn_application(problem)
 
     def in_transaction(self, transaction: Transaction) -> TypedTransaction[T]:
         """Return a handle whose reads and writes of this collection belong to a transaction.
@@ -242,8 +250,7 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         Raises:
             SchemaError: A document is not valid for the type.
         """
-        complete = partial(self._binding.with_defaults, self._name, declared=self._declared)
-        run = partial(defaults.fill_defaults, complete=complete, size=batch_size)
+        run = partial(defaults.fill_defaults, complete=self._with_defaults, size=batch_size)
         count = self._atomic("update_where", run, None, timeout)
         self._sampler.expire()
         return count
@@ -258,8 +265,11 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
     ) -> str:
         """Build an index on the stored values of fields. See `Collection.create_index`."""
         where = stored_filter(self._scope, where, literal=True)
-        paths = signed_fields(parse_fields(self._index_fields(fields)))
-        name = self.untyped.create_index(paths, unique, where, name)
+        signed = signed_fields(parse_fields(self._index_fields(fields)))
+        self._checks.require_declared([*paths.of_projection(signed), *paths.of_filter(where)])
+        if unique:
+            check_unique_index(self._binding.root, signed, where)
+        name = self.untyped.create_index(signed, unique, where, name)
         self._read_definition()
         return name
 
@@ -451,7 +461,7 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
     ) -> list[Any]:
         """Return the distinct values of a field, in its type. See `Collection.distinct`."""
         path = self._path(field)
-        self._review(self._checks.of_paths("", [path]))
+        self._check_paths(paths.of_field(path))
         place = self._scope.root.at(field) if isinstance(field, str) else self._scope.unknown()
         options = {"consistency": consistency, "timeout": timeout}
         convert = partial(_distinct, place, path == ID != field and self._binding.has_integer_ids)
@@ -514,6 +524,7 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
             fields = {self._path(name): weight for name, weight in fields.items()}
         elif isinstance(fields, Iterable):
             fields = [*map(self._path, [fields] if isinstance(fields, str) else fields)]
+        self._check_paths(paths.of_projection(fields))
         return self._call("search", convert, text, fields, limit, timeout=timeout)
 
     def watch(
@@ -524,14 +535,17 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         """Open a change stream whose events have instances. See `Collection.watch`."""
         start = since.untyped if isinstance(since, TypedChangeEvent) else since
         convert = partial(TypedWatch, convert=self._convert)
-        return self._call("watch", convert, stored_filter(self._scope, filter), start)
+        matching = stored_filter(self._scope, filter)
+        self._checks.require_declared(paths.of_filter(matching))
+        return self._call("watch", convert, matching, start)
 
     def _pipeline(self, pipeline: Any) -> Any:
         scope = self._scope
         if has_native(pipeline):  # a joined collection may store these operands in another form
             scope = dataclasses.replace(scope, is_native=self._is_native)
         stages = stored_pipeline(scope, pipeline)
-        self._review(self._checks.of_pipeline(stages) + argument_checks(self._collection, stages))
+        checks = self._checks.of_query(paths.of_pipeline(stages))
+        self._review(checks + argument_checks(self._collection, stages))
         return stages
 
     def _is_native(self, name: str) -> bool:
@@ -558,12 +572,10 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         self.untyped._check_level(consistency, True)
         return within(timeout, lambda: _run_as(name, self.untyped, function))
 
-    def _returned(
-        self, fields: Iterable[str] | None, removes: bool = False
-    ) -> Callable[[Document], T]:
+    def _returned(self, fields: Iterable[str] | None) -> Callable[[Document], T]:
         if fields is None:
             return partial(_validated, self._convert)
-        fields, convert = self._projection(fields, removes)
+        fields, convert = self._projection(fields)
         part: Any = returned_part(fields, self._binding.form.native_types)
         return lambda document: _validated(convert, part(document))
 
@@ -582,7 +594,7 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         sort: SortOrder = None,
         upsert: bool = False,
         return_new: bool = True,
-        exclude_unset: bool | None = None,
+        exclude_unset: bool = True,
         fields: Iterable[str] | None = None,
         ttl: TimeToLive | None = None,
         array_filters: Objects | None = None,
@@ -598,21 +610,21 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
                 was changed.
         """
         matching, order = self._query(filter, sort, writes=True)
-        changes = self._update(update, None, exclude_unset)
+        changes, filters, starts = self._update(update, None, exclude_unset, array_filters)
         check_filtered_write(matching, changes)
         is_harmless = self._is_harmless(changes)
-        is_simple = return_new and fields is None and not upsert and array_filters is None
+        is_simple = return_new and fields is None and filters is None and not (upsert or starts)
         if is_harmless and is_simple and ttl is None and consistency is None and timeout is None:
             claimed = self._binding.try_claim(
                 self.untyped, matching, changes, order, CompiledUpdate
             )
             if claimed is not NotImplemented:
                 return claimed  # type: ignore[no-any-return]
-        filters = stored_array_filters(self._scope, update, array_filters)
         convert = self._returned(fields)
         claim = partial(
             ValidatedClaim,
-            _unchecked if is_harmless else self._validator(update),
+            as_given if is_harmless else self._validator(update),
+            self._start(starts),
             create=partial(self._new_document, filter),
             convert=convert,
             return_new=return_new,
@@ -642,7 +654,7 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
             SchemaError: The document is not valid for the type. It was not deleted.
         """
         matching, order = self._query(filter, sort, writes=True)
-        run = partial(take, filter=matching, sort=order, before_write=self._returned(fields, True))
+        run = partial(take, filter=matching, sort=order, before_write=self._returned(fields))
         return cast("T | None", self._atomic("find_one_and_delete", run, consistency, timeout))
 
     def update_where(
@@ -650,7 +662,7 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         filter: Mapping[str, Any],
         fields: Update,
         *,
-        exclude_unset: bool | None = None,
+        exclude_unset: bool = True,
         limit: int | None = None,
         upsert: bool = False,
         array_filters: Objects | None = None,
@@ -664,30 +676,30 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
 
         Raises:
             SchemaError: A document would not be valid for the type. Its batch was not changed.
+            ConflictError: Other writers kept changing the documents while they were validated.
         """
         matching = self._filter(filter, writes=True)
-        update = self._update(fields, None, exclude_unset)
-        filters = stored_array_filters(self._scope, fields, array_filters)
+        update, filters, starts = self._update(fields, None, exclude_unset, array_filters)
         options = given({"limit": limit, "array_filters": filters, "batch_size": batch_size})
         inserts = upsert and limit != 0
         revalidates = type(fields) is dict and not fields
         is_direct = not revalidates and self._is_harmless(update)
-        if is_direct and not inserts:
+        if is_direct and not (inserts or starts):
             options |= {"consistency": consistency, "timeout": timeout}
             return self._call("update_where", int, matching, update, **options)
 
         def run(of: Collection) -> int:
             validate = self._validator(REVALIDATION if revalidates else fields)
             create = partial(self._new_document, filter)
-            compiled = ValidatedUpdate(validate, of, update, matching, filters, create=create)
-            write: Callable[..., int]
-            if is_direct:
+            arguments = self._start(starts), of, update, matching, filters
+            compiled = ValidatedUpdate(validate, *arguments, create=create)
+            write: Callable[..., int] = partial(validated_writes.update_matches, of, compiled)
+            if is_direct and not _may_lack(of, matching, starts):
                 write = partial(of.update_where, fields=update, **options)
             elif batch_size is None:
-                write = partial(validated_writes.update_atomically, of, compiled, limit=limit)
+                write = partial(write, limit=limit)
             else:
-                validated = partial(validated_writes.update_matches, of, compiled)
-                write = partial(write_all, of, write=validated, size=batch_size, limit=limit)
+                write = partial(write_all, of, write=write, size=batch_size, limit=limit)
             if not inserts:
                 return write(matching)
             return update_or_insert(of, matching, compiled, write)
@@ -713,18 +725,20 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
     # --- columns ---
 
     def _table(self, fields: Iterable[str] | None, filter: Filter) -> tuple[Any, Any]:
-        paths = stored_projection(self._scope, fields)
+        names = stored_projection(self._scope, fields)
+        self._check_paths(paths.of_projection(names))
         if (id := self._binding.id) is not None:  # a table has the ids in the column `_id`
             renamed = {sign + name: sign + ID for name in id.aliases for sign in ("", "-")}
-            if isinstance(paths, dict):
-                paths = {renamed.get(path, path): kept for path, kept in paths.items()}
-            elif isinstance(paths, list):
-                paths = [renamed.get(path, path) if type(path) is str else path for path in paths]
-        return paths, self._filter(filter)
+            if isinstance(names, dict):
+                names = {renamed.get(path, path): kept for path, kept in names.items()}
+            elif isinstance(names, list):
+                names = [renamed.get(path, path) if type(path) is str else path for path in names]
+        return names, self._filter(filter)
 
     def column(self, path: str, filter: Filter = None, *, timeout: Timeout = None) -> Any:
         """Return the stored values of a field as a NumPy array. See `Collection.column`."""
-        return self._call("column", _same, self._path(path), self._filter(filter), timeout=timeout)
+        self._check_paths(paths.of_projection(stored := self._path(path)))
+        return self._call("column", _same, stored, self._filter(filter), timeout=timeout)
 
     def to_arrow(
         self, fields: Iterable[str] | None = None, filter: Filter = None, *, timeout: Timeout = None
@@ -809,9 +823,17 @@ def _validated[T](convert: Callable[[Document], T], document: Document) -> T:
         raise
 
 
-def _unchecked(_old: Document, fields: Mapping[str, Any]) -> Mapping[str, Any]:
-    """The `Validate` of a harmless update."""
-    return fields
+def _has_wildcard(starts: list[str]) -> bool:
+    """Whether a path has a position such as `$[]`, which no filter can test."""
+    return any("$" in path for path in starts)
+
+
+def _may_lack(collection: Collection, filter: Any, starts: list[str]) -> bool:
+    """Whether a match of the filter may lack one of these paths."""
+    if not starts or _has_wildcard(starts):
+        return bool(starts)
+    missing = {"$or": [{path: {"$exists": False}} for path in starts]}
+    return collection.find_one({"$and": [filter, missing]}, fields=[ID]) is not None
 
 
 def _same[R](result: R) -> R:

@@ -1,11 +1,12 @@
-"""TypedCollection.fill_defaults: stores the defaults that reads give to missing fields."""
+"""Stores the defaults that reads give to missing fields: all of them, or those of an update."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.errors import ConflictError, QueryError, VelocityError
+from velocity._core.errors import ConflictError, QueryError, SchemaError, VelocityError
 from velocity._core.limits import checked
 from velocity.py.api.backend import Op
 from velocity.py.api.collection import Collection
@@ -16,6 +17,47 @@ from velocity.py.records.enums import Consistency
 from velocity.py.values.equality import values_equal
 
 Complete = Callable[[Document], Any]  # returns a document's fields with all defaults
+
+
+def started(complete: Complete, paths: Sequence[str], old: Document) -> Document:
+    """Return a document with its defaults at these paths, or itself if it lacks none of them."""
+    if not paths:
+        return old
+    stored = fields = old.to_dict()
+    if missing := [names for path in paths if lacks(stored, names := path.split("."))]:
+        with suppress(SchemaError):  # no read returns a value for it
+            whole = complete(old)
+            for names in missing:
+                fields = _with_default(fields, whole, names)
+    return (
+        old if values_equal(fields, stored) else Document(old.id, fields)._as_version(old.version)
+    )
+
+
+def lacks(value: Any, names: Sequence[str]) -> bool:
+    """Whether an object on a path lacks its field. A list stands for all its elements."""
+    if type(value) is list:
+        return any(lacks(each, _in_elements(names)) for each in value)
+    if type(value) is not dict or not names:
+        return False
+    return names[0] not in value or lacks(value[names[0]], names[1:])
+
+
+def _in_elements(names: Sequence[str]) -> Sequence[str]:
+    return names[1:] if names and (names[0].isdigit() or names[0].startswith("$")) else names
+
+
+def _with_default(value: Any, whole: Any, names: Sequence[str]) -> Any:
+    if not lacks(value, names):
+        return value
+    if type(value) is list:
+        return [
+            _with_default(*pair, _in_elements(names)) for pair in zip(value, whole, strict=True)
+        ]
+    if (default := whole.get(name := names[0])) is None:
+        return value
+    made = _with_default(value[name], default, names[1:]) if name in value else default
+    return value | {name: made}
 
 
 def fill_defaults(collection: Collection, complete: Complete, size: int) -> int:

@@ -6,6 +6,7 @@ import dataclasses
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
+from time import monotonic
 from typing import TYPE_CHECKING, Any, overload
 from uuid import UUID
 
@@ -18,21 +19,16 @@ from velocity._core.errors import (
     collection_dropped_error,
 )
 from velocity._core.foreign import Fields, TimeToLive
-from velocity._core.usage import (
-    PymongoRemedies,
-    check_empty_id,
-    check_ids,
-    check_same_id,
-)
+from velocity._core.usage import PymongoRemedies, advisory, check_ids
+from velocity.py.api.checks import paths
 from velocity.py.api.checks.arguments import takes_keywords
 from velocity.py.api.checks.operand_checks import open_checks
 from velocity.py.api.checks.sampling import BoundModel, Check, identity_of, sampler_of
 from velocity.py.api.collection import Collection, Filter, Level, Objects
-from velocity.py.api.methods import Timeout
-from velocity.py.api.typed import origins
+from velocity.py.api.methods import DefinitionChanges, Timeout
+from velocity.py.api.typed import defaults, origins
 from velocity.py.api.typed.assignments import Assignments
 from velocity.py.api.typed.harmless import harmless_test
-from velocity.py.api.typed.patches import warn_of_defaults
 from velocity.py.api.typed.pipelines import stored_projection
 from velocity.py.api.typed.query_checks import checks_of
 from velocity.py.api.typed.results import TypedCASResult, TypedResult, TypedScan
@@ -40,7 +36,13 @@ from velocity.py.api.typed.scope import Scope
 from velocity.py.api.typed.translations import translations_of
 from velocity.py.api.typed.unfilled import instance_reader
 from velocity.py.api.typed.updates import stored_array_filters, stored_fields
-from velocity.py.api.typed.validation import Validate, ValidatedUpdate, validate_result
+from velocity.py.api.typed.validation import (
+    Start,
+    Validate,
+    ValidatedUpdate,
+    as_given,
+    validate_result,
+)
 from velocity.py.api.writes.filtered_writes import APPLICATION_LEASE
 from velocity.py.api.writes.revisions import check_request_alone
 from velocity.py.api.writes.swap import checked_swap
@@ -60,6 +62,8 @@ if TYPE_CHECKING:
 Id = str | int | UUID  # other types than str require an id field
 Update = Fields | Sequence[Mapping[str, Any]]  # fields, operators or a pipeline
 
+DEFINITION_LEASE = 1.0  # seconds until a handle notices the indexes and schemas of other processes
+
 
 class TypedDocuments[T](PymongoRemedies):
     """Each method converts its arguments, makes one untyped call, and converts its result.
@@ -74,7 +78,7 @@ class TypedDocuments[T](PymongoRemedies):
         self._collection, self._name, self._binding = collection, name, binding
         self._declared = declared
         self._read_stored: ReadStored = collection.get  # the document that a write replaces
-        self._assignments = Assignments(binding, declared.names)
+        self._assignments = Assignments(binding, declared)
         self._scope = Scope(binding.root, binding.form, binding, source=(name, binding))
         self._translations = translations_of(binding)
         self._plain_sort: SortOrder = None  # the last that needed no translation and no check
@@ -86,7 +90,8 @@ class TypedDocuments[T](PymongoRemedies):
         self._parts = self._sampler.parts
         self._marks_parts = bool(binding.version or binding.revision)
         self._rule = rule_of(binding.model)
-        self._checks = checks_of(self._sampler, self._rule)
+        self._checks = checks_of(self._sampler, self._rule, binding)
+        self._settled = self._checks.settled[paths.MATCHED]
         self._is_harmless = harmless_test(self._rule, binding.root)
 
     def _method(self, name: str) -> Callable[..., Any]:
@@ -105,13 +110,53 @@ class TypedDocuments[T](PymongoRemedies):
         """Make checks, which may read documents, and report their findings."""
         self._sampler.review(self._collection, checks)
 
+    def _check_paths(self, uses: Iterable[paths.Use]) -> None:
+        if checks := self._checks.of_query(uses):
+            self._review(checks)
+
+    def _read_definition(self) -> None:
+        """Read what the schema and the indexes declare."""
+        declared = self._declared
+        change, start = DefinitionChanges.last, monotonic()
+        schema, indexes = self._collection.schema, self._collection.indexes
+        fields = {} if schema is None else schema.fields
+        indexed = (path.removeprefix("-") for index in indexes for path in index.fields)
+        declared.names = {*fields, *(path.partition(".")[0] for path in indexed)}
+        declared.defaults = given({name: each.default for name, each in fields.items()})
+        declared.allowed = frozenset(fields) if schema is not None and schema.strict else None
+        declared.change, declared.expires = change, start + DEFINITION_LEASE
+
+    def _current(self) -> Declarations:
+        """Return the declarations for a write. They decide whether it stores the id field."""
+        declared = self._declared
+        if self._binding.id is not None:
+            if declared.change is not DefinitionChanges.last or declared.expires < monotonic():
+                with advisory():
+                    self._read_definition()
+        return declared
+
     def _validator(self, given: Any) -> Validate:
         """Return the validation of the results of an update, as the application has given it."""
         return partial(validate_result, self._binding, self._name, self._declared, given)
 
-    def _update_validated(self, validate: Validate, key: str, update: Any, **options: Any) -> int:
+    def _start(self, starts: list[str]) -> Start:
+        """Return the step that gives a document its defaults at these paths."""
+        return partial(defaults.started, self._with_defaults, starts)
+
+    def _with_defaults(self, document: Document) -> Any:
+        return self._binding.with_defaults(self._name, document, self._declared)
+
+    def _update_validated(
+        self, validate: Validate, start: Start, key: str, update: Any, **options: Any
+    ) -> int:
         """Like the untyped `update`, but store the validated result."""
         raise NotImplementedError
+
+    def _update_if_stored(
+        self, key: str, update: Any, starts: list[str], otherwise: Callable[[], int], **options: Any
+    ) -> int:
+        """Make a harmless update as one call if the document has the paths `starts`."""
+        return self._steps(otherwise)
 
     def _swap_validated(self, validate: Validate, request: CASRequest, **options: Any) -> CASResult:
         """Like `_update_validated`, for `compare_and_swap`."""
@@ -138,40 +183,39 @@ class TypedDocuments[T](PymongoRemedies):
                 )
         elif binding.id is not None:
             id = binding.key(id)
-            check_same_id(id, binding.own_id(value))
+            if (own := binding.own_id(value)) not in (None, id):
+                raise SchemaError(
+                    f"the id must be that of the instance, {own!r:.80}, got {id!r:.80}",
+                    remedy="Pass the instance alone to use its own id, or clear its id field to "
+                    "store a copy",
+                )
         if overwrites and (origins.TRACKED or self._parts or self._marks_parts):
-            origins.check_overwrite(self._name, self._sampler, binding, id, value)
+            origins.check_overwrite(self._collection, binding, id, value)
         read_stored = self._read_stored if overwrites else None
-        return id, binding.fields(self._name, id, value, self._declared, False, read_stored)
+        return id, binding.fields(self._name, id, value, self._current(), False, read_stored)
 
     def _new_pair(self, value: T) -> tuple[str, Any]:
-        if self._binding.id is None and "id" in self._rule.fields:
-            check_empty_id(value)
         id = self._binding.own_id(value) or self._binding.new_id()
-        return id, self._binding.fields(self._name, id, value, self._declared, new=True)
+        return id, self._binding.fields(self._name, id, value, self._current(), new=True)
 
     def _completed(self, new: Document) -> Any:
         """Return the fields for an upsert to insert, with the schema's and the type's defaults."""
-        return self._binding.completed(self._name, new.id, new.fields, self._declared)
+        return self._binding.completed(self._name, new.id, new.fields, self._current())
 
-    def _projection(
-        self, fields: Any, removes: bool = False
-    ) -> tuple[Any, Callable[[Document], T]]:
+    def _projection(self, fields: Any) -> tuple[Any, Callable[[Document], T]]:
         """Return the stored form of `fields`, and the conversion of the results."""
         if fields is None or fields == {}:
             return fields, self._convert
         fields = stored_projection(self._scope, fields)
-        return fields, origins.part_reader(
-            self._name, self._sampler, self._binding, fields, removes
-        )
+        self._check_paths(paths.of_projection(fields))
+        return fields, origins.part_reader(self._collection, self._binding, fields)
 
     def _filter(self, filter: Filter, writes: bool = False) -> Any:
         if writes:
             check_filtered_write(filter)
         stored = self._translations.filter(filter)
-        if type(stored) is dict and not self._checks.settled.issuperset(stored):
-            if checks := self._checks.of_filter(stored, writes):
-                self._review(checks)
+        if type(stored) is dict and not self._settled.issuperset(stored):
+            self._check_paths(paths.of_filter(stored))
         if self._native_types and (operands := doubtful_operands(stored)):
             if checks := open_checks(self._sampler, operands):
                 self._review(checks)
@@ -187,19 +231,23 @@ class TypedDocuments[T](PymongoRemedies):
                 self._plain_sort = sort
         return self._filter(filter, writes), order
 
-    def _update(self, given: Any, key: str | None, exclude_unset: bool | None) -> Any:
-        binding = self._binding
+    def _update(
+        self, given: Any, key: str | None, exclude_unset: bool, array_filters: Any
+    ) -> tuple[Any, Any, list[str]]:
+        """Return the stored update and array filters, and the paths whose defaults it needs."""
         if origins.TRACKED or self._parts or self._marks_parts:
             value = given.get("$set", given) if type(given) is dict else given
-            if not (exclude_unset and origins.is_shallow(value)):
-                origins.check_overwrite(self._name, self._sampler, binding, key, value, merges=True)
+            if type(value) is not dict and not (exclude_unset and origins.has_entire_fields(value)):
+                origins.check_overwrite(self._collection, self._binding, key, value)
         update = self._translations.update(given, key, exclude_unset)
+        if array_filters is not None:
+            array_filters = stored_array_filters(self._scope, given, array_filters)
+        checks, starts = self._checks.of_update(update, array_filters)
+        if checks:
+            self._review(checks)
         if update is not given:  # otherwise it has only scalars of the declared types
             self._assignments.check(given, exclude_unset)
-        only_sets = type(update) is dict and len(update) == 1 and "$set" in update
-        if not only_sets and (checks := self._checks.of_update(update)):
-            self._review(checks)
-        return update
+        return update, array_filters, starts
 
     @overload
     def get(self, id: Id, default: None = None, *, consistency: Level = None) -> T | None: ...
@@ -290,7 +338,7 @@ class TypedDocuments[T](PymongoRemedies):
         id: Id,
         fields: Update,
         *,
-        exclude_unset: bool | None = None,
+        exclude_unset: bool = True,
         upsert: bool = False,
         ttl: TimeToLive | None = None,
         array_filters: Objects | None = None,
@@ -298,9 +346,9 @@ class TypedDocuments[T](PymongoRemedies):
     ) -> int:
         """Atomically change fields of a document. See `Collection.update`.
 
-        `fields` may be an instance of any model. With `exclude_unset=True`, only the fields that
-        were set in it are written. False also writes its defaults, except None in another class
-        than the collection's. None does the same, with a `UsageWarning`.
+        `fields` may be an instance of any model. A pydantic instance writes only the fields that
+        were set in it. With `exclude_unset=False`, it also writes its defaults, except None in
+        another class than the collection's. Operators start from the value that a read returns.
 
         An upsert inserts a document with all defaults.
 
@@ -308,15 +356,15 @@ class TypedDocuments[T](PymongoRemedies):
             SchemaError: The document would not be valid for the type. Nothing was changed.
         """
         key = self._binding.key(id)
-        update = self._update(fields, key, exclude_unset)
-        filters = stored_array_filters(self._scope, fields, array_filters)
+        update, filters, starts = self._update(fields, key, exclude_unset, array_filters)
         options = {"ttl": ttl, "consistency": consistency}
-        if (is_direct := self._is_harmless(update)) and not upsert:
+        if (is_harmless := self._is_harmless(update)) and not (upsert or starts):
             return self._call("update", int, key, update, array_filters=filters, **options)
         check_update(update, key)
         write: Callable[..., int] = self._method("update")
-        if not is_direct:
-            write = partial(self._update_validated, self._validator(fields))
+        if starts or not is_harmless:
+            validate = as_given if is_harmless else self._validator(fields)
+            write = partial(self._update_validated, validate, self._start(starts))
 
         def run() -> int:
             with self._collection._attempts("update", APPLICATION_LEASE) as attempts:
@@ -328,6 +376,8 @@ class TypedDocuments[T](PymongoRemedies):
                     with suppress(DuplicateKeyError):
                         return int(self._method("insert")(key, new, **given(options)))
 
+        if is_harmless and starts and filters is None:
+            return self._update_if_stored(key, update, starts, run, **options)
         return self._steps(run)
 
     def delete(self, id: Id, *, consistency: Level = None) -> bool:
@@ -399,14 +449,10 @@ class TypedDocuments[T](PymongoRemedies):
 
     def _patch_fields(self, key: str, patch: Any) -> Any:
         """Return the stored fields that a dict, or an instance of another class, changes."""
-        if isinstance(patch, Mapping):
-            fields = stored_fields(self._scope, patch, key)
-            self._assignments.check(patch)
-            return fields
-        whole = self._pair(key, patch)[1]  # its other fields are the model's defaults
-        own = {self._scope.root.child(name)[0] for name in self._binding.form.encode(patch)}
-        fields = {name: each for name, each in whole.items() if name in own}
-        warn_of_defaults(self._binding, patch, fields, "Pass a dict of the fields to change")
+        if not isinstance(patch, Mapping) and not origins.has_entire_fields(patch):
+            origins.check_overwrite(self._collection, self._binding, key, patch)
+        fields = stored_fields(self._scope, patch, key)
+        self._assignments.check(patch)
         return fields
 
     def scan(
@@ -501,10 +547,12 @@ class TypedTransaction[T](TypedDocuments[T]):
     def _method(self, name: str) -> Callable[..., Any]:
         return partial(getattr(self._transaction, name), self._name)
 
-    def _update_validated(self, validate: Validate, key: str, update: Any, **options: Any) -> int:
+    def _update_validated(
+        self, validate: Validate, start: Start, key: str, update: Any, **options: Any
+    ) -> int:
         if (old := self._transaction.get(self._name, key)) is not None:
             filters = options.get("array_filters")
-            compiled = ValidatedUpdate(validate, self._collection, update, None, filters)
+            compiled = ValidatedUpdate(validate, start, self._collection, update, None, filters)
             _, fields = compiled.write_of(old)
             if compiled.has_corrected:
                 ttl = options.get("ttl")

@@ -1,10 +1,10 @@
-"""Warns of pipelines that compare or add the strings which a joined model stores for its values."""
+"""Rejects pipelines that compare or add the strings which a joined model stores for its values."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any
 
 from velocity._core.errors import QueryError
-from velocity.py.api.checks.sampling import BoundModel, Check, Finding, Identity, identity_of
+from velocity.py.api.checks.sampling import BoundModel, Check, Finding, identity_of, sample
 from velocity.py.api.collection import Collection
 from velocity.py.api.typed.pipelines import stored_pipeline
 from velocity.py.api.typed.scope import Scope, limits_depth
@@ -27,14 +27,27 @@ def open_checks(
     try:
         stored_pipeline(Scope(Place([], form), form, joined=joined), pipeline)
     except QueryError as error:
-        warning = f"the join with {', '.join(map(repr, joined))} may be wrong: {error}"
-        return [(_unless_replaced, warning, *(each.collection for each in models.values()))]
+        return [(_stored_strings, str(error), each) for each in models.values()]
     return []
 
 
-def _unless_replaced(collection: Collection, warning: str, *joined: Identity) -> Finding:
-    look_up = collection._backend.collection
-    return warning if all(identity_of(look_up(each.name)) == each for each in joined) else None
+def _stored_strings(collection: Collection, problem: str, model: BoundModel) -> Finding:
+    joined = collection._backend.collection(model.collection.name)
+    if identity_of(joined) == model.collection:
+        for name, place in model.root.fields.items():
+            documents = sample(joined, name) if place.as_text else []
+            if any(_has_text(place, each.get(name)) for each in documents):
+                return QueryError(f"in the join with {joined.name!r}: {problem}")
+    return None
+
+
+def _has_text(place: Place, value: Any) -> bool:
+    """Whether a stored value has a string that does not sort as its class does."""
+    if type(value) is list:
+        return any(_has_text(place.element, each) for each in value)
+    if type(value) is dict:
+        return any(_has_text(place.child(name)[1], each) for name, each in value.items())
+    return type(value) is str and any(map(place.misorders, place.classes))
 
 
 def _joined(pipeline: Any) -> Iterator[Any]:

@@ -1,18 +1,22 @@
-"""The checks (sampling.py) for queries whose stored documents may disagree with the model.
+"""Checks the paths of a query against the model, and lists the checks (sampling.py) for those
+whose stored values may disagree with it.
 
-They take filters, sorts, pipelines and updates in their stored form.
+It takes filters, sorts, pipelines and updates in their stored form.
 """
 
 import re
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import MISSING
 from datetime import datetime
+from functools import partial
 from typing import Any
 
-from velocity._core.errors import NOTHING_CHANGED, QueryError, QueryTimeoutError
-from velocity._core.filter import Filter
+from velocity._core.errors import QueryError
 from velocity._core.suggestions import similar
+from velocity.py.api.checks import paths
+from velocity.py.api.checks.paths import MATCHED, NAMED, READ, SORTED, Use
 from velocity.py.api.checks.sampling import (
     CHECKS_MAX,
     INCONCLUSIVE,
@@ -21,12 +25,14 @@ from velocity.py.api.checks.sampling import (
     Sampler,
     sample,
     sampled_values,
-    values_at,
 )
 from velocity.py.api.collection import Collection
-from velocity.py.language.arguments import BRANCHES, has_operators, sort_of
+from velocity.py.api.typed import defaults
+from velocity.py.language.arguments import has_operators
 from velocity.py.language.id_field import ID
+from velocity.py.schema.binding import Binding
 from velocity.py.schema.field_rules import OUTPUT_ONLY, FieldRule
+from velocity.py.schema.validated import Declarations
 
 MODELS_MAX = 16  # whose state a sampler keeps
 
@@ -34,122 +40,135 @@ _TIME = re.compile(r"(?:\d{4}-\d\d-\d\d([T ]))?\d\d:\d\d[:.\d]*( ?(?:Z|[+-][:\d]
 _TIME_CLASSES = "datetime time AwareDatetime NaiveDatetime PastDatetime FutureDatetime".split()
 _AWARE = "aware"  # the form of a time that is not a string
 _COMPARISONS = frozenset("$eq $ne $gt $gte $lt $lte $in $nin $all $not $elemMatch".split())
-# The operators that read a field, and the defaults that they treat like a missing one.
+_EMPTY: tuple[Any, ...] = ([], (), set(), {})
+# The uses that depend on a field's value, and the defaults that they treat like a missing one.
 _NEUTRAL: dict[str, tuple[Any, ...]] = {
-    **dict.fromkeys(("$inc", "$mul", "$bit"), (0, {})),
-    **dict.fromkeys(("$push", "$addToSet", "$pull", "$pullAll", "$pop"), ([], (), set(), {})),
-    **dict.fromkeys(("$min", "$max"), ({},)),
+    **dict.fromkeys(("$inc", "$mul", "$bit"), (0,)),
+    **dict.fromkeys(("$push", "$addToSet", "$pull", "$pullAll", "$pop"), _EMPTY),
+    **dict.fromkeys(("$min", "$max", "$rename", MATCHED, SORTED, READ), ()),
 }
+_NONE = frozenset[str]()
+_WITH_PATH_OPERANDS = frozenset({"$rename", "$pull"})
 
 
 class QueryChecks:
     """Lists the open checks for the queries of one model on one collection.
 
+    Each method raises QueryError for a path that the model does not declare.
+
     Attributes:
-        settled: The paths that need no more checks in a filter, whatever their condition.
+        settled: The paths that need no more checks, by the kind of their use.
     """
 
-    def __init__(self, rule: FieldRule, passed: set[Check]) -> None:
-        self._rule, self._passed = rule, passed
-        self.settled: set[str] = {ID}
-        self._settled_uses: set[tuple[str, str]] = set()  # operators with their paths
+    def __init__(self, rule: FieldRule, binding: Binding[Any], passed: set[Check]) -> None:
+        self._rule, self._binding, self._root, self._passed = rule, binding, binding.root, passed
+        self.settled: defaultdict[str, set[str]] = defaultdict(set, {MATCHED: {ID}})
+        self._starts: dict[tuple[str, str], str] = {}
 
-    def of_filter(self, filter: Any, writes: bool = False) -> list[Check]:
+    def of_query(self, uses: Iterable[Use]) -> list[Check]:
         checks = []
-        for path, condition, is_negated in _conditions(filter, "", False):
-            if path in self.settled:
-                continue
-            operators = condition.keys() if isinstance(condition, Mapping) else ()
-            own, is_time = self._of_path(path)
-            if "$exists" in operators:  # the query allows for missing fields
-                own = [each for each in own if each[0] is not _missing_default]
-            if writes and own and own[-1][0] is _unknown_path:
-                own[-1] += (_matches_missing(condition) is (not is_negated),)
-            forms = {*map(_time_form, _operands(condition))} - {None} if is_time else set()
-            checks += (own := self._open([*own, *((_other_form, path, each) for each in forms)]))
-            is_final = "$exists" not in operators and (not is_time or forms == {_AWARE})
-            if not own and is_final and len(self.settled) < CHECKS_MAX and not self._has_rows(path):
-                self.settled.add(path)
+        for use in uses:
+            if use.path not in self.settled[use.kind]:
+                checks += self._of_use(use)
         return checks
 
     def of_sort(self, sort: Any) -> list[Check]:
-        if type(sort) is str and ("$sort", sort.removeprefix("-")) in self._settled_uses:
+        if type(sort) is str and sort.removeprefix("-") in self.settled[SORTED]:
             return []
-        paths = [sort.removeprefix("-")] if type(sort) is str else dict(sort_of(sort))
-        return self.of_paths("$sort", paths)
+        return self.of_query(paths.of_sort(sort))
 
-    def of_update(self, update: Any) -> list[Check]:
-        if type(update) is not dict:
-            return self.of_pipeline(update)
-        checks = []
-        for operator, changes in update.items():
-            if operator in _NEUTRAL and type(changes) is dict:
-                checks += self.of_paths(operator, changes)
-            elif operator == "$currentDate" and type(changes) is dict:
-                checks += self._open([(_naive_times, str(path)) for path in changes])
-        return checks
+    def of_update(self, update: Any, array_filters: Any) -> tuple[list[Check], list[str]]:
+        """Also return the paths at which the update starts from a default, if that is missing."""
+        if type(update) is dict and array_filters is None:
+            settled = self.settled.get
+            for operator, changes in update.items():
+                if type(changes) is dict and not settled(operator, _NONE).issuperset(changes):
+                    break
+            else:
+                return [], []
+        checks, starts = [], []
+        for kind, path, _ in paths.of_update(update, array_filters):
+            if (start := self._starts.get((kind, path))) is None:
+                start = self._start_of(kind, path)
+            starts += [start] if start else []
+            if kind == "$currentDate":
+                checks += self._open([(_naive_times, path)])
+            elif not start and kind.startswith("$") and kind not in _WITH_PATH_OPERANDS:
+                self._settle(kind, path)
+        return checks, starts
 
-    def of_pipeline(self, pipeline: Any) -> list[Check]:
-        """Only the stages that get the stored documents are checked."""
+    def require_declared(self, uses: Iterable[Use]) -> None:
+        """Check only the names, for a call that does not depend on the stored documents."""
+        for use in uses:
+            self._require_declared(use.path)
+
+    def _start_of(self, kind: str, path: str) -> str:
+        """Return the longest part of a path whose default matters to an update, or ""."""
+        self._require_declared(path)
+        start = max(self._defaults(kind, path), key=len, default="")
+        if len(self._starts) < CHECKS_MAX:
+            self._starts[kind, path] = start
+        return start
+
+    def _of_use(self, use: Use) -> list[Check]:
+        kind, path, condition = use
+        self._require_declared(path)
         checks: list[Check] = []
-        for stage in pipeline if isinstance(pipeline, list) else ():
-            for name, argument in stage.items() if isinstance(stage, dict) else ():
-                if name == "$match":
-                    checks += self.of_filter(argument)
-                elif name == "$sort" and isinstance(argument, dict):
-                    checks += self.of_paths(name, argument)
-                elif name not in ("$limit", "$skip", "$sample"):
-                    if name not in ("$facet", "$lookup", "$unionWith", "$merge", "$graphLookup"):
-                        checks += self.of_paths("", _references(argument))
-                    return checks
+        is_final = True  # whether other conditions need no other checks
+        if kind != NAMED:
+            rules = [rule for _, _, rule in self._rule.walk(path)]
+            if OUTPUT_ONLY in rules and not self._rule.is_recomputed:
+                raise _stale_field(path)
+            if isinstance(condition, Mapping) and "$exists" in condition:  # it allows for that
+                is_final = False
+            else:
+                parts = self._defaults(kind, path)
+                checks += [(_missing_default, each, self._binding) for each in parts]
+            if kind == MATCHED and (place := self._root.at(path)).element is not place:
+                is_final &= not place.has_models  # $elemMatch can name their fields
+            kind_of_values = (last := rules[-1]) and (last.item or last).kind
+            if getattr(kind_of_values, "__name__", None) in _TIME_CLASSES and kind != READ:
+                forms = {*map(_time_form, _operands(condition))} - {None}
+                is_final &= kind == SORTED or forms == {_AWARE}
+                operands = [None] if kind == SORTED else forms
+                checks += [(_other_form, path, each) for each in operands]
+        if not (checks := self._open(checks)) and is_final:
+            self._settle(kind, path)
         return checks
 
-    def of_paths(self, operator: str, paths: Iterable[Any]) -> list[Check]:
-        """Return the checks for paths that are read outside a filter."""
-        checks = []
-        for path in paths:
-            if not isinstance(path, str) or path == ID or (operator, path) in self._settled_uses:
-                continue
-            own, is_time = self._of_path(path, _NEUTRAL.get(operator, ()))
-            if operator in _NEUTRAL:  # an update may create an undeclared field
-                own = [each for each in own if each[0] is not _unknown_path]
-            if is_time and operator == "$sort":
-                own.append((_other_form, path, None))
-            checks += (own := self._open(own))
-            if not own and len(self._settled_uses) < CHECKS_MAX:
-                self._settled_uses.add((operator, path))
-        return checks
+    def _require_declared(self, path: str) -> None:
+        if path.partition(".")[0] != ID and (found := self._root.find_undeclared(path)):
+            part, parent = found
+            raise QueryError(
+                f"{part!r:.80} is not a field of {' or '.join(k.__name__ for k in parent.classes)}",
+                suggestions=similar(part.rpartition(".")[2], parent.names),
+                remedy="Use `untyped` for a field that the class does not declare",
+            )
+
+    def _defaults(self, kind: str, path: str) -> Iterator[str]:
+        """Yield the parts of a path whose defaults give a use another result than no value."""
+        names = []
+        for _, name, rule in self._rule.walk(path) if path != ID else ():
+            names.append(name)
+            is_last = len(names) > path.count(".")
+            neutral = _NEUTRAL.get(kind) if is_last else _EMPTY
+            if rule and neutral is not None and kind != "$setOnInsert":
+                if not _is_one_of(rule.default, (None, MISSING, *neutral)):
+                    yield ".".join(names)
+
+    def _settle(self, kind: str, path: str) -> None:
+        if len(self.settled[kind]) < CHECKS_MAX:
+            self.settled[kind].add(path)
 
     def _open(self, checks: list[Check]) -> list[Check]:
         return [each for each in checks if each not in self._passed]
 
-    def _of_path(self, path: str, neutral: tuple[Any, ...] = ()) -> tuple[list[Check], bool]:
-        """Return the checks that do not depend on an operand, and whether the field has times."""
-        checks: list[Check] = []
-        names, kind = [], None
-        for parent, name, rule in self._rule.walk(path):
-            names.append(name)
-            kind = rule and (rule.item or rule).kind
-            if rule is None:
-                if parent.fields:
-                    checks.append((_unknown_path, ".".join(names), parent))
-            elif rule is OUTPUT_ONLY and not self._rule.is_recomputed:
-                checks.append((_computed_field, ".".join(names)))
-            elif not _is_one_of(rule.default, (None, MISSING, *neutral)):
-                checks.append((_missing_default, ".".join(names)))
-        return checks, getattr(kind, "__name__", None) in _TIME_CLASSES
 
-    def _has_rows(self, path: str) -> bool:
-        """Whether an $elemMatch on a path can name the fields of a model."""
-        *_, (_, _, rule) = self._rule.walk(path)
-        return bool(rule and rule.item and rule.item.fields)
-
-
-def checks_of(sampler: Sampler, rule: FieldRule) -> QueryChecks:
+def checks_of(sampler: Sampler, rule: FieldRule, binding: Binding[Any]) -> QueryChecks:
     """Return the checks that all handles of a collection with this model share."""
     checks: QueryChecks | None = sampler.by_model.get(rule)
     if checks is None:
-        checks = QueryChecks(rule, sampler.passed)
+        checks = QueryChecks(rule, binding, sampler.passed)
         if len(sampler.by_model) < MODELS_MAX:
             sampler.by_model[rule] = checks
     return checks
@@ -159,31 +178,6 @@ def _is_one_of(default: Any, values: tuple[Any, ...]) -> bool:
     with suppress(ValueError):  # an array has no truth value
         return default in values
     return False
-
-
-def _conditions(filter: Any, prefix: str, is_negated: bool) -> Iterator[tuple[str, Any, bool]]:
-    """Yield each path of a filter, its condition, and whether that is below $nor."""
-    for name, value in filter.items() if isinstance(filter, dict) else ():
-        if name in BRANCHES and isinstance(value, list):
-            for each in value:
-                yield from _conditions(each, prefix, is_negated != (name == "$nor"))
-        elif name == "$expr":
-            yield from ((path, {"$in": []}, False) for path in _references(value))
-        elif isinstance(name, str) and not name.startswith("$"):
-            yield prefix + name, value, is_negated
-            if isinstance(value, dict) and "$elemMatch" in value:
-                yield from _conditions(value["$elemMatch"], f"{prefix}{name}.", is_negated)
-
-
-def _references(expression: Any) -> Iterator[str]:
-    """Yield the paths that an expression reads without allowing for missing fields."""
-    if isinstance(expression, dict):
-        expression = [v for k, v in expression.items() if k not in ("$literal", "$ifNull", "$type")]
-    if isinstance(expression, list):
-        for each in expression:
-            yield from _references(each)
-    elif isinstance(expression, str) and expression[:1] == "$" and expression[1:2] not in "$":
-        yield expression[1:]
 
 
 def _operands(condition: Any) -> Iterator[Any]:
@@ -196,13 +190,6 @@ def _operands(condition: Any) -> Iterator[Any]:
         yield condition
 
 
-def _matches_missing(condition: Any) -> bool | None:
-    """Return None for an invalid condition."""
-    with suppress(ValueError):
-        return Filter({"field": condition}, native_types=True).matches({})
-    return None
-
-
 def _time_form(value: Any) -> Any:
     """Return the separator and the offset of a time's string, _AWARE, or None for other values."""
     if isinstance(value, str):
@@ -210,52 +197,37 @@ def _time_form(value: Any) -> Any:
     return _AWARE if isinstance(value, datetime) and value.tzinfo else None
 
 
-def _computed_field(collection: Collection, path: str) -> Finding:
-    return (
-        f"{path!r:.80} is a computed field, whose stored value in {collection.name!r} is out of "
-        "date after an update, because the model has excluded fields or private attributes. Query "
-        "the fields that it depends on, or use `untyped` if you write only entire instances"
+def _stale_field(path: str) -> QueryError:
+    return QueryError(
+        f"{path!r:.80} is a computed field that updates cannot recompute, because the model has "
+        "excluded fields or private attributes",
+        remedy="Query the fields that it depends on, or use `untyped` for its stored value",
     )
 
 
-def _unknown_path(
-    collection: Collection, path: str, parent: FieldRule, writes_all: bool = False
-) -> Finding:
-    if sampled_values(collection, path):
-        return None
-    with suppress(QueryTimeoutError):  # the sample decides
-        if sample(collection, path, {path: {"$exists": True}}):
-            return None
-    error = QueryError(
-        f"{path!r:.80} is not a field of {parent.kind.__name__}, and was not found in any document "
-        f"of {collection.name!r}",
-        suggestions=similar(path.rpartition(".")[2], parent.fields),
-        remedy="Use `untyped` to query an undeclared field",
-    )
-    if writes_all and parent.forbids_extras:
-        return error.amend(effect=NOTHING_CHANGED)
-    return str(error)
-
-
-def _missing_default(collection: Collection, path: str) -> Finding:
-    *parents, name = path.split(".")
-    objects = values_at(sample(collection, path), parents)
-    if all(name in each for each in objects if type(each) is dict):
-        return None
-    return (
-        f"some documents in {collection.name!r} lack the field {path!r:.80}. Reads return its "
-        "default, but queries and update operators treat it as missing. Call fill_defaults() to "
-        "store the default"
-    )
+def _missing_default(collection: Collection, path: str, binding: Binding[Any]) -> Finding:
+    """A default counts if `fill_defaults` would store it. A factory may return None."""
+    complete = partial(binding.with_defaults, collection.name, declared=Declarations())
+    names, level = path.split("."), "local" if collection._level else None
+    ids = [each.id for each in sample(collection, path) if defaults.lacks(each.to_dict(), names)]
+    for each in collection.get_many(ids, consistency=level) if ids else ():
+        if each is not None and defaults.started(complete, [path], each) is not each:
+            return QueryError(
+                f"some documents in {collection.name!r} lack the field {path!r:.80}, so a query "
+                "does not see the default that reads return",
+                remedy="Call fill_defaults() to store the default",
+            )
+    return None
 
 
 def _naive_times(collection: Collection, path: str) -> Finding:
     for value in sampled_values(collection, path):
         form = _time_form(value.isoformat() if isinstance(value, datetime) else value)
         if form and form[1] is None:
-            return (
+            return QueryError(
                 f"$currentDate sets a datetime with a time zone, which cannot be compared with the "
-                f"naive ones in {path!r:.80} of {collection.name!r}. Use $set with datetime.now()"
+                f"naive ones in {path!r:.80} of {collection.name!r}",
+                remedy="Use $set with datetime.now()",
             )
     return None
 
@@ -268,9 +240,10 @@ def _other_form(collection: Collection, path: str, form: Any) -> Finding:
     found.pop(form or next(iter(found), None), None)
     if not found:
         return None
-    return (
+    return QueryError(
         f"times in {path!r:.80} of {collection.name!r} are compared as strings, and "
         f"{str(found.popitem()[1])!r} differs from {'the operand' if form else 'others'} in its "
-        "offset, separator or type, so the result may be wrong. Store datetimes without a "
-        "serializer, and convert the existing ones with migrate_types() or by writing them again"
+        "offset, separator or type",
+        remedy="Store datetimes without a serializer, and convert the existing ones with "
+        "migrate_types() or by writing them again",
     )

@@ -42,7 +42,7 @@ class Translations:
             return list(self._sort(tuple(sort)))
         return stored_sort(self._scope, sort)
 
-    def update(self, update: Any, id: str | None, exclude_unset: bool | None) -> Any:
+    def update(self, update: Any, id: str | None, exclude_unset: bool) -> Any:
         if (plan := self._updates.get(update)) is self._copy:
             return update  # unlike a filter, it is not used after the call
         return plan(update) if plan else stored_update(self._scope, update, id, exclude_unset)

@@ -1,9 +1,10 @@
-"""Finds the unique indexes that would distinguish values which a filter treats as equal."""
+"""Rejects the unique indexes that would distinguish values which a filter treats as equal."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from decimal import Decimal
 from typing import Any
 
+from velocity._core.errors import SchemaError
 from velocity.py.api.typed.non_native import remedy
 from velocity.py.language.arguments import BRANCHES
 from velocity.py.schema.coercion import stored_value
@@ -13,17 +14,16 @@ _SPELLINGS = Decimal("1.0"), Decimal("1.00")
 _ON_PRESENCE = frozenset({"$exists", "$type"})
 
 
-def unique_index_problem(root: Place, fields: Iterable[str], where: Any) -> str | None:
-    """Return a message with a remedy, or None. The arguments have stored names."""
+def check_unique_index(root: Place, fields: Iterable[str], where: Any) -> None:
+    """Raise SchemaError for such an index. The arguments have stored names."""
     for path in (*fields, *_compared_paths(where)):
         place = root.at(path.removeprefix("-"))
         if any(map(_has_spellings, place.reachable)):
-            return (
+            raise SchemaError(
                 f"a unique index cannot compare {path.removeprefix('-')!r:.80} by value, because "
                 "Decimal values are stored as strings, in which 1.0 differs from 1.00. "
                 + remedy(place, {Decimal}, "Round the field to a fixed scale in a validator")
             )
-    return None
 
 
 def _has_spellings(place: Place) -> bool:

@@ -24,7 +24,7 @@ _ARITHMETIC = frozenset({"$min", "$max", "$inc", "$mul", "$bit"})
 
 @limits_depth
 def stored_update(
-    scope: Scope, update: Any, id: str | None = None, exclude_unset: bool | None = None
+    scope: Scope, update: Any, id: str | None = None, exclude_unset: bool = True
 ) -> Any:
     """Return an update of stored values. `id` is that of the document, if it is known."""
     if isinstance(update, (list, tuple)):
@@ -47,7 +47,7 @@ def stored_fields(
     fields: Any,
     id: str | None,
     assigned: bool = True,
-    exclude_unset: bool | None = None,
+    exclude_unset: bool = True,
 ) -> Any:
     """Return the stored form of some top-level fields, without the id and the version."""
     binding = scope.binding

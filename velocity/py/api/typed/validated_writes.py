@@ -1,23 +1,17 @@
 """The writes of a `ValidatedUpdate`. Each requires that its documents have not changed since.
 
 Through a server, an eventual collection has no such conditions. There, the ordinary call follows
-the validation. It also does for an update that is too large for its conditions, provided that
-validation leaves its values unchanged.
+the validation, provided that it stores the same values.
 """
 
-from collections.abc import Iterable
-from contextlib import suppress
-
-from velocity._core.document import Document
 from velocity._core.engine import CASResult
-from velocity._core.errors import ConfigError, ConflictError, ConsistencyError, MemoryLimitError
+from velocity._core.errors import NOTHING_CHANGED, ConsistencyError, MemoryLimitError
 from velocity._core.foreign import TimeToLive
 from velocity._core.limits import checked
-from velocity._core.usage import warn_application
 from velocity.py.api.collection import Collection
 from velocity.py.api.typed.validation import Validate, ValidatedUpdate
 from velocity.py.api.writes import filtered_writes
-from velocity.py.api.writes.batched_writes import next_batch, restricted
+from velocity.py.api.writes.batched_writes import restricted
 from velocity.py.api.writes.filtered_writes import APPLICATION_LEASE, Filter
 from velocity.py.api.writes.swap import checked_swap, swap_result
 from velocity.py.records.enums import Consistency
@@ -33,7 +27,7 @@ def update_one(
     except ConsistencyError:
         if collection.consistency is not Consistency.EVENTUAL:
             raise
-    _warn_if_corrected(collection, update)
+    _require_uncorrected(collection, update)
     changes, _, filters = update.given
     return collection.update(id, changes, ttl=ttl, array_filters=filters)
 
@@ -53,34 +47,14 @@ def update_matches(
     except ConsistencyError:
         if collection.consistency is not Consistency.EVENTUAL:
             raise
-    ids = _validated_ids(collection.find(filter, limit=limit), update)
-    _warn_if_corrected(collection, update)
-    return _update_as_given(collection, update, filter, limit, ids)
-
-
-def update_atomically(
-    collection: Collection, update: ValidatedUpdate, filter: Filter, limit: int | None = None
-) -> int:
-    """Like `update_matches`, for a write that must not be split if it is too large."""
-    filter = collection._plain_filter(filter)
-    try:
-        return update_matches(collection, update, filter, limit)
-    except (ConflictError, MemoryLimitError) as error:
-        is_contended = isinstance(error, ConflictError)
-        if update.has_replaced or not (is_contended or error.code == "query_memory_limit"):
-            raise
-        before = _change_count(collection)
-        with collection.cursor(filter, limit=limit) as matches:
-            ids = _validated_ids(matches, update)
-        if update.has_replaced:
-            raise
-    if is_contended or before is None or before != _change_count(collection):
-        warn_application(
-            f"an update of {collection.name!r} was validated, but concurrent writes may change its "
-            "documents before it is applied, so that a result could be invalid. Pass a small "
-            "batch_size to avoid that"
-        )
-    return _update_as_given(collection, update, filter, limit, ids)
+    matches = collection.find(filter, limit=limit).documents
+    for document in checked(matches):
+        update.write_of(document)
+    _require_uncorrected(collection, update)
+    if limit is not None:  # it could select other matches
+        filter = restricted(filter, [each.id for each in matches])
+    changes, _, filters = update.given
+    return collection.update_where(filter, changes, limit=limit, array_filters=filters)
 
 
 def swap(collection: Collection, request: CASRequest, validate: Validate) -> CASResult:
@@ -95,37 +69,11 @@ def swap(collection: Collection, request: CASRequest, validate: Validate) -> CAS
                 return swap_result(True, written)
 
 
-def _update_as_given(
-    collection: Collection,
-    update: ValidatedUpdate,
-    filter: Filter,
-    limit: int | None,
-    ids: list[str],
-) -> int:
-    """Make the ordinary call, after its results have been validated for these ids."""
-    if len(ids) == limit and next_batch(iter(ids), len(ids)) == ids:
-        filter = restricted(filter, ids)  # the limit could select other matches
-    changes, _, filters = update.given
-    return collection.update_where(filter, changes, limit=limit, array_filters=filters)
-
-
-def _change_count(collection: Collection) -> int | None:
-    with suppress(ConfigError):  # MongoDB has none
-        return collection.change_count
-    return None
-
-
-def _validated_ids(documents: Iterable[Document], update: ValidatedUpdate) -> list[str]:
-    ids = []
-    for document in checked(documents):
-        update.write_of(document)
-        ids.append(document.id)
-    return ids
-
-
-def _warn_if_corrected(collection: Collection, update: ValidatedUpdate) -> None:
+def _require_uncorrected(collection: Collection, update: ValidatedUpdate) -> None:
     if update.has_corrected:
-        warn_application(
-            f"this update of {collection.name!r} does not store the values that validators and "
-            "computed fields derive from it, because the collection is eventual. Use put"
+        raise ConsistencyError(
+            f"cannot update {collection.name!r}: the collection is eventual, so a client cannot "
+            "store the values that defaults, validators and computed fields add to an update",
+            effect=NOTHING_CHANGED,
+            remedy="Write the entire instance with put",
         )

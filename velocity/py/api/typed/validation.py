@@ -23,6 +23,7 @@ from velocity.py.values.equality import values_equal
 
 # Gets a document and its fields after an update, and returns the fields to store.
 Validate = Callable[[Document, Mapping[str, Any]], Mapping[str, Any]]
+Start = Callable[[Document], Document]  # adds the defaults that an update starts from
 Create = Callable[[Change], Document]  # builds the document that an upsert inserts
 
 REVALIDATION = object()  # the update that stores the validated values of all fields
@@ -53,6 +54,11 @@ def validate_result(
         raise error.amend(problem=problem, effect=NOTHING_CHANGED) from cause
 
 
+def as_given(_old: Document, fields: Mapping[str, Any]) -> Mapping[str, Any]:
+    """The `Validate` of a harmless update."""
+    return fields
+
+
 def _is_repair(binding: Binding[Any], old: Document, fields: Mapping[str, Any]) -> bool:
     """Whether a document was already unreadable, and gets no value that its field rejects."""
     with suppress(SchemaError):
@@ -69,33 +75,32 @@ class ValidatedUpdate(CompiledUpdate):
     """An update whose results are validated in this process before they are written.
 
     Attributes:
-        has_corrected: Whether validation has changed a result.
-        has_replaced: Whether it has done more to one than adding fields.
+        has_corrected: Whether a result differs from that of the ordinary update.
     """
 
-    __slots__ = ("_create", "_validate", "has_corrected", "has_replaced")
+    __slots__ = ("_create", "_start", "_validate", "has_corrected")
 
     lease = APPLICATION_LEASE
     is_validated = True
 
-    def __init__(self, validate: Validate, *arguments: Any, create: Create | None = None) -> None:
+    def __init__(
+        self, validate: Validate, start: Start, *arguments: Any, create: Create | None = None
+    ) -> None:
         """The arguments are those of `CompiledUpdate`. An upsert requires `create`."""
         super().__init__(*arguments)
-        self._validate, self._create = validate, create
-        self.has_corrected = self.has_replaced = False
+        self._validate, self._start, self._create = validate, start, create
+        self.has_corrected = False
 
     def new_document(self, filter: Filter) -> Document:
         assert self._create is not None
         return self._create(self.change())
 
     def write_of(self, document: Document) -> Write:
-        kind, changed = super().write_of(document)
-        fields = {**document.to_dict(), **changed} if kind == "update" else changed
-        validated = self._validate(document, fields)
-        if not values_equal(validated, fields):
-            self.has_corrected = True
-            kept = {name: validated.get(name) for name in fields}
-            self.has_replaced |= not values_equal(kept, fields)
+        started = self._start(document)
+        kind, changed = super().write_of(started)
+        fields = {**started.to_dict(), **changed} if kind == "update" else changed
+        validated = self._validate(started, fields)
+        self.has_corrected |= started is not document or not values_equal(validated, fields)
         return "rewrite", validated
 
     def apply(self, document: Document, ttl: TimeToLive | None) -> Document | None:
