@@ -91,7 +91,7 @@ def test_only_the_bad_calls_are_skipped(node, call, count, capsys, command, vers
     rejected = call("insert", "a", {})  # its caller has received the error
     calls = [each for one in bad for each in (count, one)]
     index = append(node, entry_of(*calls, rejected, count, version=version), entry_of(count))
-    assert run(command, node) == 0
+    assert run(command, node) == 1
     printed, numbers = capsys.readouterr(), range(2, 2 * len(bad) + 1, 2)
     assert counted(command, node) == len(bad) + 2
     assert all(f"skipped call {n} of Raft log entry {index}" in printed.err for n in numbers)
@@ -116,7 +116,7 @@ def test_malformed_entries_are_skipped(node, count, capsys, command):
         CONFIGURATION + encoded({}),
     ]
     first = append(node, *(each for one in bad for each in (one, entry_of(count))))
-    assert run(command, node) == 0
+    assert run(command, node) == 1
     warnings = capsys.readouterr().err
     assert all(f"skipped Raft log entry {first + 2 * n}:" in warnings for n in range(len(bad)))
     assert counted(command, node) == len(bad)
@@ -127,7 +127,7 @@ def test_entry_that_a_repair_has_lost_is_skipped(node, count, capsys, command):
     index = append(node, entry_of(count), entry_of(count), entry_of(count)) + 1
     with velocity.open(node / "journal") as journal:
         del journal["log"][f"e{index:016x}"]
-    assert run(command, node) == 0
+    assert run(command, node) == 1
     assert f"skipped Raft log entry {index}: it is missing" in capsys.readouterr().err
     assert counted(command, node) == 2
 
@@ -149,12 +149,12 @@ def test_queue_calls_before_a_skipped_entry_are_applied(node):
             assert job.body == 1
 
 
-def test_backup_in_python_logs_the_skipped_calls(node, count, caplog):
-    index = append(node, entry_of(UNKNOWN_CALL, count))
+def test_backup_in_python_skips_no_call(node, count):
+    index, file = append(node, entry_of(UNKNOWN_CALL, count)), node.parent / "out.jsonl"
     with velocity.open(node) as db:
-        db.backup(node.parent / "out.jsonl")
-    assert f"skipped call 1 of Raft log entry {index} (unknown)" in caplog.text
-    assert counted("backup", node) == 1 and not (node / "skipped.jsonl").exists()
+        with pytest.raises(velocity.BackupError, match=f"call 1 of Raft log entry {index} "):
+            db.backup(file)
+    assert not file.exists()
 
 
 @pytest.mark.parametrize("command", COMMANDS)

@@ -7,7 +7,6 @@ tests, and under sanitizers in `make asan`.
 
 import struct
 import tempfile
-import warnings
 from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
@@ -181,13 +180,11 @@ def backup(data):
     with tempfile.TemporaryDirectory() as directory:
         path = Path(directory, "backup")
         path.write_bytes(data)
-        with warnings.catch_warnings():
-            warnings.filterwarnings("ignore", "the chain of .* is broken")  # it has no base
-            report = velocity.verify(path)
+        report = velocity.verify(path)
         try:
             velocity.restore(path, Path(directory, "new"))
         except BackupError:  # an incremental backup needs its base
-            assert report.ok
+            assert ["the base backup of" in error for error in report.errors] == [True]
             return
         assert report.ok
 

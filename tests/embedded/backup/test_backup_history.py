@@ -1,7 +1,6 @@
 """An incremental backup is only based on a backup of the directory's own history."""
 
 import shutil
-import threading
 
 import pytest
 
@@ -44,7 +43,7 @@ def data(tmp_path):
 
 @pytest.mark.parametrize("then", ["nothing", "written", "compacted"])
 @pytest.mark.parametrize("copied", ["closed", "live", "killed"])
-def test_rollback_to_an_older_copy_forces_a_full_backup(data, tmp_path, copied, then, caplog):
+def test_rollback_to_an_older_copy_forces_a_full_backup(data, tmp_path, copied, then):
     if copied == "killed":
         with Owner(data) as owner:
             owner.do("db['accounts'].put('0', {'value': 1})")
@@ -63,20 +62,8 @@ def test_rollback_to_an_older_copy_forces_a_full_backup(data, tmp_path, copied, 
             db.compact()
     with velocity.open(data) as db:
         assert back_up_again(db, tmp_path).full
-        assert "not in the recorded history" in caplog.text
         write(db, [1], 8)
         assert db.backup(tmp_path / "wednesday", since=tmp_path / "tuesday").changes == 1
-
-
-def test_the_warning_is_logged_by_the_thread_that_makes_the_backup(data, tmp_path, caplog):
-    image(data, tmp_path / "copy")
-    with velocity.open(data) as db:
-        write(db, range(50), -1)
-        db.backup(tmp_path / "monday")
-    with velocity.open(tmp_path / "copy") as db:
-        db.backup(tmp_path / "tuesday", since=tmp_path / "monday")
-        (record,) = [each for each in caplog.records if "recorded history" in each.getMessage()]
-    assert record.thread == threading.get_ident()
 
 
 def test_power_loss_of_backed_up_writes_forces_a_full_backup(data, tmp_path):

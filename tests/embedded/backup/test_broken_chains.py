@@ -1,6 +1,7 @@
 """Writing, verifying and restoring report a chain of backups that is broken."""
 
 import os
+import re
 import shutil
 from pathlib import Path
 
@@ -8,7 +9,7 @@ import pytest
 
 import velocity
 from support.importing import run
-from velocity import BackupError, CorruptionError, UsageWarning
+from velocity import BackupError, CorruptionError
 
 CHAIN = ["mon.vdb", "tue.vdb", "wed.vdb"]
 
@@ -50,13 +51,14 @@ LOSSES = {
 def test_a_lost_link_is_reported(db, loss, lost, next):
     LOSSES[loss](lost)
     pattern = f"the chain of wed.vdb is broken: the base backup of .*{next} is missing"
-    with pytest.warns(UsageWarning, match=pattern):
-        assert velocity.verify("wed.vdb").ok
-    with pytest.warns(UsageWarning, match=pattern):
-        assert not db.backup("thu.vdb", since="wed.vdb").full
-    for line in ("verify -d wed.vdb", "backup -d shop fri.vdb --since wed.vdb"):
-        code, errors = run(*line.split())
-        assert code == 0 and "warning: the chain of wed.vdb is broken" in errors
+    report = velocity.verify("wed.vdb")
+    assert not report.ok and re.match(pattern, report.errors[0])
+    assert run("verify", "-d", "wed.vdb")[0] == 1
+    with pytest.raises(BackupError, match=pattern):
+        db.backup("thu.vdb", since="wed.vdb")
+    code, errors = run("backup", "-d", "shop", "thu.vdb", "--since", "wed.vdb")
+    assert code == 2 and "the chain of wed.vdb is broken" in errors
+    assert not list(Path().glob("thu*"))
     with pytest.raises((BackupError, CorruptionError)):
         velocity.restore(list(filter(os.path.exists, CHAIN)), "restored")
 
@@ -107,7 +109,7 @@ def test_restore_reports_a_link_that_is_nowhere(db):
     assert code == 2 and "Its chain is broken" in errors
 
 
-def test_a_full_backup_in_place_of_an_incremental_one_is_reported(db, caplog):
+def test_a_full_backup_in_place_of_an_incremental_one_is_reported(db):
     for n in range(3):
         db["users"].put("mon.vdb", {"n": n})
     db.close()
@@ -115,5 +117,4 @@ def test_a_full_backup_in_place_of_an_incremental_one_is_reported(db, caplog):
         db.compact()
     code, errors = run("backup", "-d", "shop", "thu.vdb", "--since", "wed.vdb")
     assert code == 0 and "thu.vdb is a full backup and starts a new chain" in errors
-    assert "not in the recorded history" in caplog.text
     assert velocity.restore("thu.vdb", "restored") == 3

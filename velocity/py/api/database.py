@@ -767,7 +767,7 @@ class VelocityDB:
 
         Raises:
             BackupError: `file` has data other than a backup, or `since` is a backup of a
-                different database.
+                different database or lacks an earlier backup of its chain.
         """
         return self._backend.admin.backup(file, since, progress)
 

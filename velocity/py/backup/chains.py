@@ -8,7 +8,6 @@ from typing import NamedTuple
 
 from velocity._core.engine import BackupReader
 from velocity._core.errors import BackupError
-from velocity._core.usage import warn_application
 
 _IN_ORDER = "List the backups in order, starting with a full one"
 
@@ -37,14 +36,13 @@ def chain_of(last: Link, candidates: Iterable[Link]) -> list[Link]:
     return chain[::-1]
 
 
-def warn_if_broken(chain: Sequence[Link]) -> None:
-    """Warn of a chain without its full backup. It is no error, because that may be elsewhere."""
-    if not chain[0].is_full:
-        warn_application(
-            f"the chain of {chain[-1].path} is broken: the base backup of {chain[0].path} is "
-            "missing, replaced or corrupt. Unless you keep it in another directory or under "
-            "another extension, make a full backup"
-        )
+def missing_base(chain: Sequence[Link]) -> str:
+    """Describe a chain that does not begin with a full backup."""
+    return (
+        f"the chain of {chain[-1].path} is broken: the base backup of {chain[0].path} is missing, "
+        "replaced or corrupt. Keep a chain in one directory with one extension, or make a full "
+        "backup"
+    )
 
 
 def check_order(listed: Sequence[Link], nearby: Iterable[Link]) -> None:

@@ -16,8 +16,7 @@ from typing import IO, Any
 from velocity._core.engine import BackupReader, Engine, locks_are_trusted, write_backup
 from velocity._core.errors import BackupError, CorruptionError, StorageError, UnavailableError
 from velocity._core.interrupts import reraise_interrupt
-from velocity._core.loggers import logger
-from velocity.py.backup.chains import Link, chain_of, warn_if_broken
+from velocity.py.backup.chains import Link, chain_of, missing_base
 from velocity.py.config.values import path_setting
 from velocity.py.runtime.files import make_private, retry_interrupted, sync_directory, sync_file
 
@@ -88,8 +87,6 @@ def make_backup(
                     raise
                 raise BackupError(f"{os.fsdecode(since)}: {error}") from None
             if summary is not None:
-                if base is not None and summary["whole"]:
-                    logger.warning("%s", full_instead(path, base))
                 size = os.fstat(out.fileno()).st_size
                 return BackupReport(
                     summary["documents"], summary["records"], summary["whole"], size
@@ -101,14 +98,6 @@ def make_backup(
             "there are fewer writes, or use a faster disk",
             "not-applied",
         )
-
-
-def full_instead(path: str, base: str) -> str:
-    """Describe a full backup that was written although an incremental one was requested."""
-    return (
-        f"{path} is a full backup and starts a new chain, because the changes since {base} are "
-        "not in the recorded history of the database"
-    )
 
 
 @contextmanager
@@ -237,7 +226,8 @@ def _check_chain(path: str, base: str) -> None:
             f"{path}: an incremental backup cannot overwrite its base backup, or an earlier "
             "one of that chain. Choose another file name"
         )
-    warn_if_broken(chain)
+    if not chain[0].is_full:
+        raise BackupError(missing_base(chain))
 
 
 def links_near(*backups: str) -> Iterator[Link]:

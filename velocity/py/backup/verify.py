@@ -6,7 +6,7 @@ from pathlib import Path
 from velocity._core.engine import verify_directory
 from velocity._core.errors import CorruptionError, DatabaseLockedError
 from velocity._core.interrupts import reraise_interrupt
-from velocity.py.backup.chains import Link, chain_of, warn_if_broken
+from velocity.py.backup.chains import Link, chain_of, missing_base
 from velocity.py.backup.create import links_near, open_backup
 from velocity.py.config.values import path_setting
 from velocity.py.records.results import VerifyReport
@@ -21,8 +21,8 @@ def verify(path: str | os.PathLike[str]) -> VerifyReport:
     Corruption is reported in the result and does not raise an exception.
 
     For an incremental backup, the earlier backups of its chain are checked too. They are looked
-    for in its directory, among the files with its extension. If one is not found there, a
-    `UsageWarning` is issued.
+    for in its directory, among the files with its extension. One that is not found there is an
+    error.
 
     Args:
         path: A data directory or a backup file. The database may be open.
@@ -70,8 +70,7 @@ def _verify_chain(path: str) -> VerifyReport:
         last = Link.of(path, reader)
     nearby = [] if last.is_full else list(links_near(path))
     chain = chain_of(last, nearby)
-    warn_if_broken(chain)
-    errors = []
+    errors = [] if chain[0].is_full else [missing_base(chain)]
     for link in chain[:-1]:
         copies = [_verify_backup(each.path) for each in nearby if each.id == link.id]
         if not any(copy.ok for copy in copies):

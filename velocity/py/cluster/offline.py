@@ -10,7 +10,7 @@ from dataclasses import replace
 from typing import Any
 
 from velocity._core.engine import CollectionBase, Engine, directory_owner, follower_lag
-from velocity._core.errors import ConfigError, ReadOnlyError
+from velocity._core.errors import BackupError, ConfigError, ReadOnlyError
 from velocity.py.api.backend import BackendSnapshot
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
@@ -26,7 +26,7 @@ from velocity.py.cluster.backup import (
 )
 from velocity.py.cluster.node.log_store import BASE, last_position
 from velocity.py.cluster.raft.members import APPLIED, EVENTUAL_META, MEMBERS, REPLICA_META, Members
-from velocity.py.cluster.skipped import Skipping
+from velocity.py.cluster.skipped import Skipped, Skipping
 from velocity.py.cluster.state.replica_backend import reject_discarded
 from velocity.py.cluster.state.reservations import displaced
 from velocity.py.cluster.status import merged_checks, merged_stats
@@ -48,7 +48,7 @@ class OfflineAdmin(EmbeddedAdmin):
     ) -> None:
         super().__init__(local, config)
         self._replicated, self._directory = replicated, directory
-        self.skipping = Skipping()
+        self.skipping: Skipping | None = None  # without it, a skipped call is an error
 
     def engines(self) -> Sequence[Engine]:
         return (self._engine, *self._replicated)
@@ -89,7 +89,14 @@ class OfflineAdmin(EmbeddedAdmin):
                 return
             replica, eventual = self._replicated
             parts = {"journal": engine_of(journal), "replicated": replica, "eventual": eventual}
-            with replayed_copy(parts, directory, self.skipping) as copies:
+            lost: list[Skipped] = []
+            skipping = self.skipping or Skipping(report=lost.append)
+            with replayed_copy(parts, directory, skipping) as copies:
+                if lost:
+                    raise BackupError(
+                        f"cannot apply {lost[0].subject}: {lost[0].reason}. To omit it, use the "
+                        "command 'velocity backup' or 'velocity export'"
+                    )
                 yield (self._engine, *copies)
 
     def _open_journal(self) -> VelocityDB:

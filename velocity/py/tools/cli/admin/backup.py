@@ -4,10 +4,9 @@ import argparse
 from typing import Any
 
 from velocity._core.plurals import counted
-from velocity.py.backup.create import full_instead
 from velocity.py.backup.repair import repair
 from velocity.py.backup.restore import restore
-from velocity.py.tools.cli.common.console import Progress
+from velocity.py.tools.cli.common.console import Progress, print_notice
 from velocity.py.tools.cli.common.database import open_database
 from velocity.py.tools.cli.common.numbers import human_size
 from velocity.py.tools.cli.common.options import (
@@ -19,7 +18,6 @@ from velocity.py.tools.cli.common.options import (
     data_dir,
     source_of,
 )
-from velocity.py.tools.cli.common.settings import printing_usage_warnings, warn
 from velocity.py.tools.cli.common.skipping import SkipReport, add_skip_entry
 from velocity.py.tools.cli.common.values import print_result
 
@@ -71,13 +69,16 @@ def add_commands(commands: Any) -> None:
 
 def run_backup(options: argparse.Namespace) -> int:
     skips = SkipReport(options)
-    with open_database(options, read_only=True) as db, printing_usage_warnings(options):
+    with open_database(options, read_only=True) as db:
         skips.attach(db)
         progress = Progress("backup", None if options.since else db.stats().documents)
         report = db.backup(options.file, options.since, progress=progress.show)
         progress.end(report.changes)
     if options.since and report.full:
-        warn(options, full_instead(options.file, options.since))
+        print_notice(
+            f"velocity backup: {options.file} is a full backup and starts a new chain, because the "
+            f"changes since {options.since} are not in the recorded history of the database"
+        )
     unit, count = ("documents", report.documents) if report.full else ("changes", report.changes)
     skipped = {"skipped": skips.rows} if skips.rows else {}
     print_result(
@@ -85,7 +86,7 @@ def run_backup(options: argparse.Namespace) -> int:
         {"file": options.file, unit: count, "size": report.size, **skipped},
         f"{options.file}: {counted(count, unit)}, {human_size(report.size)}",
     )
-    return 0
+    return skips.exit_code
 
 
 def run_restore(options: argparse.Namespace) -> int:

@@ -418,7 +418,7 @@ def run_recover(options: argparse.Namespace) -> int:
         f"members removed: {', '.join(done.removed) or 'none'}",
         "Start this node, then start the other nodes with --join and empty data directories",
     )
-    return 0
+    return skips.exit_code
 
 
 def _check_host(host: str) -> None:

@@ -13,7 +13,6 @@ from velocity.py.tools.cli.common.options import (
     add_json,
     data_dir,
 )
-from velocity.py.tools.cli.common.settings import printing_usage_warnings
 from velocity.py.tools.cli.common.values import print_result
 from velocity.py.tools.cli.common.writing import open_for_writing
 from velocity.py.tools.console.attachment import check_exists
@@ -54,8 +53,7 @@ def run_compact(options: argparse.Namespace) -> int:
 def run_verify(options: argparse.Namespace) -> int:
     path = data_dir(options)
     check_exists(path, "")
-    with printing_usage_warnings(options):
-        report = verify(path)
+    report = verify(path)
     found = f"{'ok' if report.ok else 'problems found'}: {counted(report.records, 'records')} read"
     print_result(options, vars(report), *report.errors, found)
     return 0 if report.ok else 1

@@ -3,13 +3,11 @@
 import argparse
 import os
 import re
-import warnings
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
 from dataclasses import fields
 from typing import Any, NamedTuple
 
-from velocity._core.errors import ConfigError, UsageWarning
+from velocity._core.errors import ConfigError
 from velocity.py.config.settings import IN_MEMORY, Config, read_settings
 from velocity.py.records.enums import StorageMode
 from velocity.py.tools.cli.common.console import print_notice
@@ -39,15 +37,6 @@ def _problem_of(settings: Mapping[str, Any]) -> str | None:
 
 def warn(options: argparse.Namespace, text: str) -> None:
     print_notice(f"velocity {options.command}: warning: {text}")
-
-
-@contextmanager
-def printing_usage_warnings(options: argparse.Namespace) -> Iterator[None]:
-    """Print the library's warnings as those of the command, without a source location."""
-    with warnings.catch_warnings():
-        warnings.simplefilter("always", UsageWarning)
-        warnings.showwarning = lambda message, *_: warn(options, str(message))
-        yield
 
 
 class Settings:

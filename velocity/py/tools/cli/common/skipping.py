@@ -32,16 +32,23 @@ def _place(text: str) -> Place:
 
 
 class SkipReport:
-    """Prints a warning for each skipped call, and collects them in `rows` for --json."""
+    """Prints a warning for each skipped call, and collects them in `rows` for --json.
+
+    Attributes:
+        exit_code: 1 once a call is skipped that --skip-entry does not name.
+    """
 
     def __init__(self, options: argparse.Namespace) -> None:
         self._options = options
         self.rows: list[dict[str, Any]] = []
+        self.exit_code = 0
         self.skipping = Skipping(options.skip_entry, self._add)
 
     def _add(self, skipped: Skipped) -> None:
         warn(self._options, str(skipped))
         self.rows.append(skipped.to_dict())
+        if (skipped.log_index, skipped.call) not in self._options.skip_entry:
+            self.exit_code = 1
 
     def attach(self, db: VelocityDB) -> VelocityDB:
         """Cover the backups and exports of `db`, and return it."""

@@ -90,10 +90,8 @@ def _has_colonies(db: VelocityDB) -> bool:
 
 def run(options: argparse.Namespace) -> int:
     filter = parse_object(options.filter, "the filter")
-    with (
-        _open(options) as opened,
-        with_complete_log(SkipReport(options).attach(opened)) as db,
-    ):
+    skips = SkipReport(options)
+    with _open(options) as opened, with_complete_log(skips.attach(opened)) as db:
         names = list(dict.fromkeys(options.collection)) or db.list_collections()
         collections = [collection_of(db, name) for name in names]
         _, warnings = export(
@@ -111,4 +109,4 @@ def run(options: argparse.Namespace) -> int:
             )
     for warning in warnings:
         print_notice(f"velocity export: {warning}")
-    return 0
+    return skips.exit_code
