@@ -459,15 +459,15 @@ def test_import_reports_the_line_that_cannot_be_stored(run, tmp_path):
     assert run("get", "c", "d1499")[0] != 0
 
 
-def test_import_keeps_the_order_of_lines(run, tmp_path):
+def test_import_keeps_the_first_line_of_an_id(run, tmp_path):
     lines = [
         {"id": "k", "fields": {"v": 1}},
         {"id": "k", "fields": {"v": 2}, "expires": "2099-01-01T00:00:00Z"},
         {"id": "k", "fields": {"v": 3}},
     ]
     (tmp_path / "lines").write_text("\n".join(map(json.dumps, lines)))
-    assert run("import", "-c", "c", tmp_path / "lines")[0] == 0
-    assert json.loads(run("get", "c", "k")[1]) == {"v": 3}
+    assert run("import", "-c", "c", tmp_path / "lines", "--on-error", "skip")[0] == 1
+    assert json.loads(run("get", "c", "k")[1]) == {"v": 1}
 
 
 @pytest.mark.slow

@@ -80,7 +80,7 @@ def test_export_and_import_need_no_temporary_directory(run, extension, tmp_path)
         pytest.importorskip("openpyxl")
     (tmp_path / f"old/users.{extension}.1.1.tmp").touch()  # of a killed export
     run(f"export -d old/data users -o old/users.{extension}")
-    run(f"import -d new --collection users --auto-id old/users.{extension}")
+    run(f"import -d new --collection users --id-field _id old/users.{extension}")
     run("import -d new --collection users --auto-id --format csv -", stdin="x,y\na,1\n")
     with velocity.open(tmp_path / "new") as db:
         assert len(db["users"]) == 401

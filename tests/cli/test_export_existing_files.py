@@ -217,7 +217,7 @@ def test_a_compressed_database_keeps_its_other_tables():
 def test_another_format_does_not_overwrite_a_database():
     connect(TABLES).close()
     assert_rejected("Use --format sqlite", "users", "--format", "csv")
-    assert_rejected("Use --format sqlite", "users", to=APP.rename("app.db"))
+    assert_rejected("Use --format sqlite", "users", to=APP.rename("app"))
 
 
 def test_only_an_empty_file_becomes_a_database():

@@ -47,26 +47,36 @@ def stored(tmp_path):
     return stored
 
 
-def test_repeated_ids_are_reported_and_counted(load, stored):
-    lines = '{"sku": "a", "n": 1}\n{"sku": "a", "n": 2}\n{"sku": "b", "n": 3}\n'
-    code, out, err = load(lines, "-c", "stock", "--id-field", "sku")
-    assert (code, out) == (0, "2 documents imported\n")
-    assert "1 of 3 lines repeated an earlier id" in err and "line 2, id 'a'" in err
-    assert stored("stock")["a"]["n"] == 2
-    code, out, err = load(lines, "-c", "stock", "--id-field", "sku")
-    assert (code, out) == (0, "2 documents imported\n")
-    assert (
-        "1 of 3 lines repeated an earlier id" in err and "existing documents replaced: 2\n" in err
-    )
+@pytest.mark.parametrize("options", [(), ("--insert-only",), ("--dry-run",)])
+def test_a_repeated_id_stores_nothing(options, load, stored):
+    assert load('{"sku": "a", "n": 0}', "-c", "stock", "--id-field", "sku")[0] == 0
+    lines = '{"sku": "a", "n": 1}\n{"sku": "b", "n": 2}\n{"sku": "a", "n": 3}\n'
+    code, out, err = load(lines, "-c", "stock", "--id-field", "sku", *options)
+    assert (code, out) == (2, "")
+    assert "line 3: an earlier line has the same id 'a'. Use --auto-id, or --id-field" in err
+    assert stored("stock") == {"a": {"sku": "a", "n": 0}}
 
 
-def test_repeated_ids_are_counted_separately_from_replaced_documents(load):
+def test_skipped_repeats_are_counted_separately_from_replaced_documents(load, stored):
     load("\n".join(json.dumps({"id": n}) for n in range(2000)), "-c", "c", "--id-field", "id")
-    lines = [json.dumps({"id": n % 2500}) for n in range(5000)]
-    code, out, err = load("\n".join(lines), "-c", "c", "--id-field", "id")
-    assert (code, out) == (0, "2500 documents imported\n")
-    assert "2500 of 5000 lines repeated an earlier id" in err and "line 2501, id '0'" in err
-    assert "existing documents replaced: 2000\n" in err
+    lines = [json.dumps({"id": n % 2500, "n": n}) for n in range(5000)]
+    code, out, err = load("\n".join(lines), "-c", "c", "--id-field", "id", "--on-error", "skip")
+    assert (code, out) == (1, "2500 documents imported\n")
+    assert err.startswith("velocity import: line 2501: an earlier line has the same id '0'")
+    assert "existing documents replaced: 2000\n" in err and "invalid documents skipped: 2500" in err
+    assert sorted(each["n"] for each in stored("c").values()) == list(range(2500))
+
+
+def test_an_id_of_export_records_may_occur_once_in_each_collection(load, stored):
+    a, b = (json.dumps({"collection": name, "id": "1", "fields": {}}) + "\n" for name in "ab")
+    assert "line 3: an earlier line has the same id '1'. Keep one" in load(a + b + a)[2]
+    assert load(a + b) == (0, "2 documents imported\n", "")
+
+
+def test_options_for_plain_documents_are_rejected_for_export_records(load, tmp_path):
+    code, _, err = load('{"collection": "a", "id": "1", "fields": {"n": 1}}', "--rename", "n=m")
+    assert code == 2 and "--rename has no effect on export records" in err
+    assert not (tmp_path / "data").exists()
 
 
 def test_collection_option_overrides_the_records(load, stored):
@@ -129,7 +139,9 @@ def test_integer_ids_and_mongodb_extended_json(load, stored):
         "u": None,
     }
     code, _, err = load(text, "-c", "again", "--auto-id")
-    assert code == 0 and "--id-field _id" in err
+    assert code == 2 and "Use --id-field _id, or --rename _id=source_id" in err
+    assert load(text, "-c", "again", "--auto-id", "--rename", "_id=source_id")[0] == 0
+    assert len(stored("again")) == 5
 
 
 @pytest.mark.parametrize(
@@ -255,7 +267,7 @@ UNREADABLE = {
     "zip": (b"PK\x03\x04....", "the zip file is truncated"),
     "msgpack": (b"\x83\xa2id\xa1a", "line 1: invalid msgpack: the file ends inside an object"),
     "cut gzip": (
-        gzip.compress(b'{"id": "a"}' * 50)[:-12],
+        gzip.compress(b"".join(b'{"id": %d}' % n for n in range(50)))[:-12],
         "compressed file is truncated or corrupt",
     ),
     "comma missing": (
@@ -361,7 +373,6 @@ def test_resuming_with_insert_only_counts_existing_documents(load):
     lines = [f'{{"id": "u{n}"}}\n' for n in range(2500)]
     options = ("-c", "users", "--id-field", "id", "--insert-only")
     assert load("".join(lines[:2100]), *options) == (0, "2100 documents imported\n", "")
-    code, out, err = load("".join([*lines, lines[-1]]), *options)
+    code, out, err = load("".join(lines), *options)
     assert (code, out) == (0, "400 documents imported\n")
     assert "documents skipped because their id exists: 2100\n" in err
-    assert "1 of 401 lines repeated an earlier id" in err and "The first document" in err

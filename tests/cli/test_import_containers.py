@@ -94,7 +94,8 @@ def test_formats_that_need_random_access_can_be_zipped(format, load, tmp_path):
     load("a.csv", CSV)
     file = tmp_path / f"out.{format}"
     assert main(["export", "-d", str(tmp_path / "data0"), "-o", str(file)]) == 0
-    rows, _ = load("a.zip", zipped({f"in.{format}": file.read_bytes()}, zipfile.ZIP_STORED))
+    archive = zipped({f"in.{format}": file.read_bytes()}, zipfile.ZIP_STORED)
+    rows, _ = load("a.zip", archive, "--rename", "_id=old")
     assert [row["name"] for row in rows] == ["Ann", "Bob"]
 
 

@@ -204,7 +204,7 @@ def test_space_separated_columns(rows, load):
     ]
     code, _, err = load(table, "--auto-id", "--format", "csv")
     assert code == 2 and "the columns may be separated by spaces. If so, use --separator ' '" in err
-    assert {"id": "1 2 3"} in rows("id\n1 2 3\n", "--separator", ",")
+    assert {"id": "1 2 3"} in rows("id\n1 2 3\n", "--separator", ",", "--types", "id=string")
 
 
 def test_decimal_commas(rows):
@@ -310,25 +310,26 @@ def test_the_end_of_a_day_is_not_its_beginning(kind, day, rows):
     assert [row["v"] for row in rows(data)] == ["24:00:00", "00:00:00", None]
 
 
-def test_export_reports_unknown_extensions_and_renamed_sheets(tmp_path, capsys):
+def test_export_rejects_unknown_extensions_and_reports_renamed_sheets(tmp_path, capsys):
     with velocity.open(tmp_path / "data") as db:
         db.create_collection("c" * 40).put("a", {"n": 1})
-    for name, note in {
-        "o.xls": "'xls' is not that of a supported format",
-        "o.csv.zip": "JSON Lines",
-        "o.xlsx": f"the sheet is named '{'c' * 31}'",
-        "o.gz": "",
-    }.items():
+    for name in "o.xls", "o.csv.zip":
+        assert main(["export", "-d", str(tmp_path / "data"), "-o", str(tmp_path / name)]) == 2
+        assert "is not that of a supported format. Use --format" in capsys.readouterr().err
+        assert not (tmp_path / name).exists()
+    for name, note in {"o.xlsx": f"the sheet is named '{'c' * 31}'", "o.gz": ""}.items():
         assert main(["export", "-d", str(tmp_path / "data"), "-o", str(tmp_path / name)]) == 0
         err = capsys.readouterr().err
         assert note in err and bool(note) == bool(err)
 
 
-def test_pandas_periods_are_reported(rows):
+def test_pandas_periods_are_rejected_unless_their_integers_are_requested(load, rows, tmp_path):
     pandas = pytest.importorskip("pandas")
     data = pandas.DataFrame({"id": [1], "month": [pandas.Period("1970-03")]}).to_parquet()
-    message = "column 'month' has an extension type, such as a pandas period, and is imported as its underlying integers"
-    assert rows(data, message=message) == [{"id": 1, "month": 2}]
+    code, _, err = load(data, "--id-field", "id")
+    assert code == 2 and "column 'month' has an extension type, such as a pandas period" in err
+    assert not (tmp_path / "data").exists()
+    assert rows(data, "--types", "month=int") == [{"id": 1, "month": 2}]
 
 
 def test_only_the_unreadable_row_is_skipped(load, tmp_path):
@@ -372,7 +373,7 @@ def test_float_underflow_is_not_imported_as_zero(data, name, load, rows):
     code, _, err = load(data, "--id-field", "id", name=name)
     assert code == 2 and "1.5e-999" in err.lower()
     assert rows(data.replace("1.5", "0.0"), name=name) == [{"id": 1, "n": 0.0}]
-    assert rows("id,n\n1,1.5e-999\n") == [{"id": 1, "n": "1.5e-999"}]
+    assert rows("id,text\n1,1.5e-999\n") == [{"id": 1, "text": "1.5e-999"}]
 
 
 def test_mongodb_dump_and_export_give_the_same_documents(rows):
@@ -417,14 +418,12 @@ def test_workbooks(rows, load):
     assert rows(both, "--table", "More") == [*found, {"id": 7}]
 
 
-def test_uncalculated_formulas_are_reported(rows):
-    message = (
-        "formulas without a calculated value, as in C2, are imported as null. "
-        "To calculate them, open the file in a spreadsheet program and save it"
-    )
-    assert rows(workbook([["id", "n", "twice"], [1, 2, "=B2*2"]]), message=message) == [
-        {"id": 1, "n": 2, "twice": None}
-    ]
+def test_an_uncalculated_formula_makes_its_row_invalid(load, rows, tmp_path):
+    book = workbook([["id", "n", "twice"], [1, 2, "=B2*2"]])
+    code, _, err = load(book, "--id-field", "id")
+    assert code == 2 and "row 2: the formula in C2 has no calculated value" in err
+    assert not (tmp_path / "data").exists()
+    assert rows(book, "--range", "A:B") == [{"id": 1, "n": 2}]
 
 
 def test_mongodb_dumps(rows):
@@ -637,10 +636,9 @@ def test_unknown_msgpack_extension_is_skipped(load):
 
 def test_insert_only_keeps_existing_documents(load, rows):
     assert rows("id,n\n1,old\n") == [{"id": 1, "n": "old"}]
-    code, out, err = load("id,n\n1,new\n2,new\n2,newer\n", "--id-field", "id", "--insert-only")
+    code, out, err = load("id,n\n1,new\n2,new\n", "--id-field", "id", "--insert-only")
     assert (code, out) == (0, "1 document imported\n")
     assert "documents skipped because their id exists: 1\n" in err
-    assert "1 of 2 lines repeated an earlier id (first: line 4" in err
     assert [row["n"] for row in rows("id,n\n3,x\n")] == ["old", "new", "x"]
 
 
@@ -652,7 +650,7 @@ def test_dry_run_reports_the_same_as_an_import(load, tmp_path, capsys):
         0,
         "1 document would be imported\n",
     )
-    two = '{"id": 1}\n{"id": 2}\n{"id": 2}'
+    two = '{"id": 1}\n{"id": 2}'
     dry_run = load(two, "--id-field", "id", "--insert-only", "--dry-run")
     done = load(two, "--id-field", "id", "--insert-only")
     assert dry_run[::2] == done[::2] and dry_run[1].endswith("\n1 document would be imported\n")
@@ -952,7 +950,7 @@ def test_cell_that_prevents_a_numeric_column_is_reported(load, rows):
         "column 'v' is imported as strings because the sheet stores" in err
         and "'34' (row 2)" in err
     )
-    assert rows("id,v\n1,1.5\n2,NaN\n3,-inf\n")[2]["v"] == float("-inf")
+    assert rows("id,w\n1,1.5\n2,NaN\n3,-inf\n")[2]["w"] == float("-inf")
 
 
 DOUBTFUL = {  # a table with a column that could be misread, its values, and the note
@@ -1006,10 +1004,9 @@ def test_infinity_without_a_known_decimal_mark(rows):
 ODD = {"id": "1", "city": " Oslo ", "name": "Ann\u00a0Lee", "in": {"e\u0301": ["e\u0301"]}}
 
 
-def test_lookalike_strings_are_reported_and_cleaned(load, rows):
+def test_strings_are_cleaned_only_on_request(rows):
     text = json.dumps(ODD)
-    _, _, err = load(text, "--id-field", "id")
-    assert "3 fields contain surrounding spaces" in err and "line 1, field 'city': ' Oslo '" in err
+    assert rows(text) == [ODD]
     assert rows(text, "--clean") == [
         {"id": "1", "city": "Oslo", "name": "Ann Lee", "in": {"é": ["é"]}}
     ]

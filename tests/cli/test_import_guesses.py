@@ -42,7 +42,7 @@ def test_column_that_would_lose_information_is_strings(what, separator, load):
 
 
 CONVERTED = {  # the cells, the delimiter, the values and the note
-    "fixed decimals": (["1.10", "2.25", "3"], ",", [1.1, 2.25, 3.0], "'1.10' .*--types v=string"),
+    "fixed decimals": (["1.10", "2.25", "3"], ",", [1.1, 2.25, 3.0], ""),
     "negative zero": (["-0", "3"], ",", [-0.0, 3.0], ""),
     "ports": (["80,443", "22"], ",", ["80,443", "22"], "may be a list.*--decimal"),
     "padded ports": (["80,440", "8080"], ",", ["80,440", "8080"], "may be a list.*--decimal"),
@@ -163,7 +163,7 @@ ALL_DATA = {
 
 @pytest.mark.parametrize("what", ALL_DATA)
 def test_no_data_row_is_dropped(what, load):
-    outcome = load(ALL_DATA[what])
+    outcome = load(ALL_DATA[what], "--rename _id=old" if what == "an export" else "")
     assert (outcome.code, len(outcome.rows)) == (0, ALL_DATA[what].count("\n") - 1)
 
 
@@ -248,9 +248,10 @@ def test_no_guess_keeps_empty_rows_and_strings(load):
     assert load("a\nx\n\ny\n", "--no-guess").column("a") == ["x", None, "y"]
 
 
-def test_a_row_of_uncalculated_formulas_is_imported(load):
+def test_a_row_of_uncalculated_formulas_is_not_taken_for_an_empty_one(load):
     content = file_of([["a"], [1], ["=A2+1"], [5]], "xlsx")
-    assert load(content, "", "file.xlsx").column("a") == [1, None, 5]
+    outcome = load(content, "--on-error skip", "file.xlsx")
+    assert (outcome.code, outcome.column("a")) == (1, [1, 5])
 
 
 def test_backslashes_that_escape_quotes(load):
@@ -311,27 +312,37 @@ def test_invalid_options(options, load):
     assert (outcome.code, outcome.documents, outcome.messages.count("\n")) == (2, None, 1)
 
 
-def test_options_without_effect_are_reported(load):
-    messages = load('{"a": 1}', "--header-row 2 --dates dmy", "file.json").messages
-    assert "--header-row has no effect on json" in messages and "--dates has no effect" in messages
+@pytest.mark.parametrize(
+    "options, problem",
+    [
+        ("--header-row 2", "--header-row has no effect on json"),
+        ("--dates dmy", "--dates has no effect on json"),
+        ("--types b=int", "column 'b' not found"),
+    ],
+)
+def test_options_without_effect_are_rejected(options, problem, load):
+    outcome = load('{"a": 1}', options, "file.json")
+    assert (outcome.code, outcome.documents) == (2, None) and problem in outcome.messages
 
 
 @pytest.mark.parametrize(
-    "ids", [["1.0", "2.5"], ["1", "1.0"], ["1,250", "true"], ["2024-01-01T00:00Z"], ["03/04/2024"]]
+    "content",
+    [
+        "name,city\nAnn, Oslo\nBo,Rome\u00a0\n",
+        "item,price\npen,19.90\nink,5.25\n",
+        '"name","remark"\n"Ann",""\n"Bo","late"\n',
+    ],
 )
-def test_ids_are_taken_as_they_are_written(ids, load):
-    assert list(load(column_file(ids), "--id-field v").documents) == ids
+def test_an_ordinary_file_has_no_notes(content, load):
+    assert load(content)[::2] == (0, "")
 
 
-@pytest.mark.parametrize("format", ["csv", "xlsx", "json"])
-def test_dotted_names_are_reported_or_nested(format, load):
-    fields, name = {"at.city": "Oslo", "at.zip.n": 1, "No.": 2}, f"file.{format}"
-    rows = [list(fields), list(fields.values())]
-    content = json.dumps(fields) if format == "json" else file_of(rows, format)
-    flat, nested = load(content, "", name), load(content, "--nest --id-field at.city", name)
-    assert flat.rows == [fields] and "('at.city', 'at.zip.n', 'No.'). Use --nest" in flat.messages
-    assert nested.documents == {"Oslo": {"at": {"city": "Oslo", "zip": {"n": 1}}, "No.": 2}}
-    assert "('No.'). Rename" in nested.messages
+@pytest.mark.parametrize("above", ["", "Films of the year\n\n", "# all films\n"])
+@pytest.mark.parametrize("cell", ["Drama|Comedy", "Drama;Comedy", '"Drama; Comedy"', "a\tb"])
+def test_the_delimiter_occurs_in_the_header(above, cell, load):
+    rows = "".join(f"{n},{cell}{',seen' * (n % 3 == 0)}\n" for n in range(12))
+    outcome = load(f"{above}n,genres,remark\n{rows}")
+    assert outcome.column("genres") == [cell.strip('"')] * 12
 
 
 def test_fields_are_never_merged(load):
@@ -340,9 +351,8 @@ def test_fields_are_never_merged(load):
     assert "would merge" in load('{"a": 1, "a ": 2}', "--clean", "file.json").messages
 
 
-def test_resuming_counts_rows_and_repeated_ids(load):
+def test_resuming_counts_rows(load):
     content = "k,v\n" + "".join(f"{n % 1500},x \n" for n in range(2500))
-    outcome = load(content, "--id-field k")
-    assert len(outcome.rows) == 1500 and "1000 of 2500 lines repeat" in outcome.messages
-    assert "2,500 fields contain surrounding spaces" in outcome.messages
+    outcome = load(content, "--id-field k --on-error skip")
+    assert len(outcome.rows) == 1500 and "invalid documents skipped: 1000" in outcome.messages
     assert load(content, "--skip 2498").column("k") == [998, 999]

@@ -8,8 +8,6 @@ import velocity
 from support.importing import imported
 from velocity import SchemaError
 
-pytestmark = pytest.mark.filterwarnings("ignore::velocity.UsageWarning")
-
 
 def in_python(folder, content, **options):
     """Return the report or the error of import_file."""

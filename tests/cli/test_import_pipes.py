@@ -16,13 +16,13 @@ from support.waiting import DEADLINE
 
 @pytest.fixture
 def piped(tmp_path, monkeypatch):
-    def piped(text, *options):
+    def piped(text, *options, ids="--auto-id"):
         reader, writer = os.pipe()
         with open(writer, "w") as pipe:
             pipe.write(text)
         with open(reader) as stdin:
             monkeypatch.setattr(sys, "stdin", stdin)
-            code, messages = run("import", "-d", tmp_path, "-c", "c", "--auto-id", *options)
+            code, messages = run("import", "-d", tmp_path, "-c", "c", ids, *options)
         with velocity.open(tmp_path) as db:
             return code, messages, len(db["c"]) if "c" in db else 0
 
@@ -37,6 +37,14 @@ def test_documents_before_an_invalid_line_are_stored(piped):
     code, messages, count = piped('{"n": 1}\n5\n{"n": 3}\n')
     assert (code, count) == (2, 1)
     assert messages.endswith("(1 document imported). Fix the line and resume with --skip 1\n")
+
+
+def test_a_repeated_id_is_an_invalid_line(piped):
+    lines = '{"n": 1}\n{"n": 2}\n{"n": 1}\n{"n": 3}\n'
+    code, messages, count = piped(lines, ids="--id-field=n")
+    assert (code, count) == (2, 2) and "line 3: an earlier line has the same id '1'" in messages
+    assert messages.endswith("resume with --skip 2\n")
+    assert piped(lines, "--on-error", "skip", ids="--id-field=n")[::2] == (1, 3)
 
 
 def test_a_table_is_validated_first(piped):

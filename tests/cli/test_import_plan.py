@@ -319,7 +319,8 @@ def test_three_decimals_are_not_assumed_silently(load):
         assert "is ambiguous" in load(content, options, name).messages
         assert load(content, f"{options} --decimal ,", name).column("v")[0] == 1800
     assert "read with the decimal mark '.'" in load("k,v\na,1.085\n", options).messages
-    assert load("_id,v\na,1.800\nb,25\n", options).column("v") == [Decimal("1.8"), 25]
+    export = load("_id,v\na,1.800\nb,25\n", f"{options} --id-field _id")
+    assert export.column("v") == [Decimal("1.8"), 25]
 
 
 @pytest.mark.parametrize(
@@ -340,7 +341,20 @@ def test_files_that_contradict_each_other(cells, options, problem, load_all):
 
 def test_stray_text_of_an_earlier_import_does_not_spread(load_all):
     load_all(["k,n,ok\na,n/a,maybe\n"], "--id-field k")
-    assert load_all(["k,n,ok\nb,5,true\n"], "--id-field k")[2][1] == {"k": "b", "n": 5, "ok": True}
+    code, messages, rows = load_all(["k,n,ok\nb,5,true\n"], "--id-field k")
+    assert (code, len(rows)) == (2, 1) and "To store it as it is, use --types n=int" in messages
+
+
+def test_files_whose_columns_would_get_different_types_are_rejected(load_all):
+    files = ["k,n\na,1\n", "k,n\nb,n/a\n"]
+    code, messages, rows = load_all(files, "--id-field k")
+    assert (code, rows) == (2, []) and "column 'n' has the type int or string" in messages
+    assert load_all(files, "--id-field k --null n/a")[0] == 0
+
+
+def test_an_id_must_not_repeat_in_a_later_file(load_all):
+    code, messages, rows = load_all(["k,n\na,1\n", "k,n\nb,2\na,3\n"], "--id-field k")
+    assert (code, rows) == (2, []) and "line 3: an earlier line has the same id 'a'" in messages
 
 
 def test_a_native_export_is_not_skipped_into_a_legacy_collection(load_all):

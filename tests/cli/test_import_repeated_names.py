@@ -30,7 +30,7 @@ def load(request, tmp_path):
     ],
 )
 def test_repetitions_get_the_first_free_number(names, fields, load):
-    outcome = load(names)
+    outcome = load(names, "--id-field _id" if "_id" in names else "")
     assert [list(row.items()) for row in outcome.rows] == [
         [(name, n) for n, name in enumerate(fields.split(","), 1)]
     ]

@@ -68,5 +68,5 @@ def test_the_only_content_of_a_cell_is_read_whatever_its_type(tmp_path):
 @pytest.mark.parametrize("value, is_reported", [("", True), ("<v/>", False)])
 def test_a_string_formula_without_a_value_is_reported(value, is_reported, tmp_path):
     outcome = imported(tmp_path, workbook([("str", f'<f>""</f>{value}')]), name="a.xlsx")
-    assert outcome.column("v") == [None]
-    assert ("without a calculated value" in outcome.messages) == is_reported
+    assert ("has no calculated value" in outcome.messages) == is_reported
+    assert outcome.documents is None if is_reported else outcome.column("v") == [None]

@@ -67,7 +67,7 @@ def test_put_delete_and_drop(cluster, run, level):
 def test_import_options(cluster, run, tmp_path, level):
     jobs = create(cluster, "jobs", level, {"fields": {"k": "string", "n": "int"}})
     run("put", "jobs", "a", '{"k": "a", "n": 0}')
-    (tmp_path / "jobs.csv").write_text("k,n\na,1\nb,2\nb,3\n")
+    (tmp_path / "jobs.csv").write_text("k,n\na,1\nb,2\n")
     write_lines(
         tmp_path / "bad.jsonl", [{"k": "a", "n": 4}, {"k": "c", "n": ""}, {"k": "d", "n": 5}]
     )

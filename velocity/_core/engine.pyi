@@ -984,7 +984,6 @@ def put_rows(
     ids: str | Callable[[], str],
     keep_id: bool,
     east_us: int | None,
-    on_repeat: Callable[[str, int, int], None],
     stream: object,
     encoded: Sequence[int],
     on_decline: Callable[[list[int]], int] | None = None,

@@ -332,10 +332,11 @@ def test_a_type_that_pyarrow_lacks_is_rejected(db):
         db.create_collection("c").put_arrow(frame)
 
 
-def test_to_arrow_warns_when_it_rounds_integers(db):
+def test_long_integers_among_floats_are_not_rounded(db):
     (c := db.create_collection("c")).put_many({"a": {"n": 2**53 + 1}, "b": {"n": 0.5}})
-    with pytest.warns(velocity.UsageWarning, match="'n'"):
-        assert c.to_arrow()["n"].to_pylist() == [2.0**53, 0.5]
+    with pytest.raises(velocity.QueryError, match="'n' to one Arrow type.*Use to_pandas"):
+        c.to_arrow()
+    assert c.column("n").tolist() == [2**53 + 1, 0.5]
 
 
 @dataclass

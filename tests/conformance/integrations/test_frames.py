@@ -1,13 +1,11 @@
 """DataFrames hold any documents, and put_arrow loses no row silently."""
 
 import pickle
-import warnings
 from dataclasses import dataclass
 
 import pytest
 
 import velocity
-from support.waiting import run_async
 
 pa = pytest.importorskip("pyarrow")
 pd = pytest.importorskip("pandas")
@@ -91,26 +89,44 @@ def test_generated_ids_follow_the_rows(db):
 
 
 @pytest.mark.needs("synchronous_api")
-def test_a_repeated_id_warns_once_before_it_replaces_a_row(db):
-    items = db.create_collection("items")
-    table = pa.table({"part": ["b", "a", "a", "b"], "n": [1, 2, 3, 4]})
-    with pytest.raises(velocity.UsageWarning):
-        items.put_arrow(table, "part")
+@pytest.mark.parametrize("type", [None, Part])
+def test_a_repeated_id_is_an_invalid_row(db, type):
+    items = db.create_collection("items", type=type)
+    table = pa.table({"_id": ["b", "a", "a", "b"], "n": [1, 2, 3, 4]})
+    with pytest.raises(velocity.SchemaError, match="row 3, an earlier row has the same id 'a'"):
+        items.put_arrow(table)
     assert not len(items)
-    with pytest.warns(velocity.UsageWarning, match="rows 2 and 3 have the same id 'a'") as caught:
-        assert items.put_arrow(table.to_reader(max_chunksize=1), "part") == 4
-    assert [each.filename for each in caught] == [__file__] and items["a"]["n"] == 3
 
 
-@pytest.mark.needs("atomic")
-def test_a_warning_of_an_awaited_call_names_its_line_once(scratch):
-    async def main():
-        async with scratch.open_async() as db:
-            items = await db.create_collection("items")
-            with warnings.catch_warnings(record=True) as caught:
-                warnings.simplefilter("default", velocity.UsageWarning)
-                for _ in range(2):
-                    await items.put_arrow(pa.table({"part": ["a", "a"]}), "part")
-        assert [each.filename for each in caught] == [__file__]
+@pytest.mark.parametrize("stored", [0, 1, 9000])
+@pytest.mark.parametrize("repeated", [0, 4095, 4096, 8999])
+def test_an_id_of_an_earlier_batch_is_recognized(stored, repeated):
+    with velocity.open() as db:
+        items = db.create_collection("items")
+        items.put_many({str(n): {} for n in range(9000 - stored, 9000)})
+        table = pa.table({"_id": [*range(9000), repeated], "n": range(9001)})
+        with pytest.raises(velocity.SchemaError, match=f"row 9001, .* same id '{repeated}'"):
+            items.put_arrow(table.to_reader(max_chunksize=9000))
+        assert items[str(repeated)]["n"] == repeated
+        assert items.put_arrow(table[:9000]) == 9000
 
-    run_async(main())
+
+def test_another_write_between_two_batches_is_not_a_repeated_id():
+    def batches():
+        yield pa.record_batch({"_id": ["a"]})
+        items.put("b", {"n": 1})
+        yield pa.record_batch({"_id": ["c"]})
+        yield pa.record_batch({"_id": ["b"]})
+
+    with velocity.open() as db:
+        items = db.create_collection("items")
+        schema = pa.schema({"_id": pa.string()})
+        assert items.put_arrow(pa.RecordBatchReader.from_batches(schema, batches())) == 3
+        assert items["b"].fields == {}
+
+
+def test_generated_ids_do_not_hide_a_column(db):
+    items = db.create_collection("items")
+    with pytest.raises(velocity.SchemaError, match="no query could find the column '_id'"):
+        items.put_arrow(pa.table({"_id": ["a"]}), auto_id=True)
+    assert not len(items)

@@ -17,7 +17,7 @@ import pytest
 import velocity
 import velocity.aio
 from support.waiting import run_async
-from velocity import Schema, SchemaError, UsageWarning
+from velocity import Schema, SchemaError
 
 
 @pytest.fixture
@@ -57,11 +57,12 @@ def test_a_corrected_file_repairs_a_column(bad, db, file):
         assert {type(each["n"]) for each in stock.scan()} == {kind}
 
 
-def test_replacing_only_some_strings_with_numbers_warns(db, file):
+def test_replacing_only_some_strings_with_numbers_is_rejected(db, file):
     shops = db.create_collection("shops")
     shops.import_file(file("k,zip\na,6O1\nb,10001\n"), id_field="k")
-    with pytest.warns(UsageWarning, match="the stored documents have string"):
+    with pytest.raises(SchemaError, match="the stored documents have string"):
         shops.import_file(file("k,zip\nb,10001\nc,90210\n"), id_field="k")
+    assert [each["zip"] for each in shops.scan()] == ["6O1", "10001"]
 
 
 @pytest.mark.parametrize("codes", [["A12", "B7", "300"], ["00601", "90210", "10001"]])
@@ -74,14 +75,15 @@ def test_a_column_of_codes_stays_strings_if_a_file_has_only_digits(db, file, cod
     assert report.columns[1].origin == "documents"
 
 
-def test_stored_strings_of_numbers_only_cause_a_warning(db, file):
+def test_stored_strings_of_numbers_require_a_type(db, file):
     values = db.create_collection("values")
     values["x"] = {"w": "150"}
     path, options = file("k,v\na,10115\n"), {"id_field": "k", "rename": {"v": "w"}}
-    remedy = "types={'v': 'string'}"
-    assert remedy in str(values.import_file(path, dry_run=True, **options))
-    with pytest.warns(UsageWarning, match=remedy):
-        values.import_file(path, **options)
+    for dry_run in True, False:
+        with pytest.raises(SchemaError, match="types={'v': 'string'}.*types={'v': 'int'}"):
+            values.import_file(path, dry_run=dry_run, **options)
+    assert "a" not in values
+    values.import_file(path, types={"v": "int"}, **options)
     assert values["a"]["w"] == 10115
     values.import_file(path, types={"v": "string"}, **options)
     assert values["a"]["w"] == "10115"
@@ -134,10 +136,23 @@ def test_several_files(db, file):
 
 
 @pytest.mark.needs("synchronous_api")
-def test_repeated_ids_cause_a_warning(db, file):
-    with pytest.warns(UsageWarning, match="same id") as caught:
-        report = db.create_collection("c").import_file(file("k,n\na,1\na,2\n"), id_field="k")
-    assert (report.documents, report.repeated, caught[0].filename) == (1, 1, __file__)
+def test_a_repeated_id_is_an_invalid_row(db, file):
+    rows, path = db.create_collection("c"), file("k,n\na,1\nb,2\na,3\n")
+    with pytest.raises(SchemaError, match="line 4: an earlier line has the same id 'a'"):
+        rows.import_file(path, id_field="k")
+    assert not len(rows)
+    report = rows.import_file(path, id_field="k", on_error="skip")
+    assert (report.documents, report.invalid, report.repeated, rows["a"]["n"]) == (2, 1, 1, 1)
+
+
+def test_a_column_named_id_must_hold_the_ids(db, file):
+    rows, path = db.create_collection("c"), file("_id,k\n1,a\n")
+    with pytest.raises(SchemaError, match="'_id' must be the document's id, got 1. Use id_field"):
+        rows.import_file(path, id_field="k")
+    assert not len(rows)
+    rows.import_file(path, id_field="_id")
+    rows.import_file(file("_id,k\nb,b\n"), id_field="k", types="string")
+    assert [each.id for each in rows.scan()] == ["1", "b"]
 
 
 def test_invalid_arguments(db, file):
@@ -242,7 +257,7 @@ def test_an_import_stores_what_put_stores(db, file):
 def test_an_index_on_the_id_field_finds_imported_documents(ids, db, file):
     parts = db.create_collection("parts", type=Part, id_field="name")
     parts.create_index("name")
-    parts.import_file(file("_id,stock\nbolt,1\n"), **ids)
+    parts.import_file(file("_id,stock\nbolt,1\n" if "id_field" in ids else "stock\n1\n"), **ids)
     [stored] = parts.untyped.scan()
     assert stored["name"] == stored.id
 
@@ -270,10 +285,11 @@ def test_an_export_with_serializers_and_undeclared_fields_imports_back(format, d
     assert copy.untyped["a"] == source.untyped["a"]
 
 
-def test_a_column_that_contradicts_the_id_causes_a_warning(db, file):
+def test_a_column_that_contradicts_the_id_is_rejected(db, file):
     parts = db.create_collection("parts", type=Part, id_field="name")
-    with pytest.warns(UsageWarning, match="values of 'name' are replaced"):
+    with pytest.raises(SchemaError, match="'name' is the id field .* got 'bolt'"):
         parts.import_file(file("_id,stock,name\na,1,bolt\n"), id_field="_id")
+    assert not len(parts)
 
 
 @pytest.mark.parametrize("format", ["csv", "tsv", "xlsx"])

@@ -121,9 +121,9 @@ def test_pandas_index_and_extension_types(c):
     assert c["a"].fields == {"name": "a", "n": 4}
     c.put_arrow(frame.set_index("n"), "n")
     assert c["4"].fields == {"name": "a", "n": 4}
-    with pytest.warns(velocity.UsageWarning, match="column 'month' .* its underlying integers"):
+    with pytest.raises(velocity.SchemaError, match="column 'month' has an extension type"):
         c.put_arrow(frame.assign(month=pandas.Period("2024-01")), "name")
-    assert c["a"]["month"] == 648
+    assert "month" not in c["a"]
 
 
 def test_arrow_export_round_trips(db, c):
@@ -246,9 +246,9 @@ import os, threading, pyarrow as pa, pyarrow.dataset as ds, velocity
 
 def scanner(ids):
     def batches():  # runs in a thread of Arrow, which the stream's callbacks wait for
-        for _ in range(100):
+        for n in range(100):
             threading.Event().wait(0.001)
-            yield pa.record_batch({"_id": ids})
+            yield pa.record_batch({"_id": [id and f"{id}{n}" for id in ids]})
     return ds.Scanner.from_batches(batches(), schema=pa.schema({"_id": pa.string()})).to_reader()
 
 rows = velocity.open().create_collection("rows")

@@ -100,12 +100,12 @@ class ImportReport:
     Attributes:
         documents: The number of documents that were stored, or would be in a dry run.
         replaced: The number of those that replaced an existing document.
-        repeated: The number of rows whose id occurred earlier in the input.
+        repeated: The number of `invalid` documents whose id occurred earlier in the input.
         skipped: The number of documents that had expired, or whose id existed with `insert_only`.
         invalid: The number of documents that `on_error="skip"` left out.
         errors: The positions and problems of the first 20 of them.
         columns: The plan of the first 1,000 columns. Export records have none.
-        notes: The decisions and doubts of the import, with the options that change them.
+        notes: The decisions of the import, with the options that change them.
         dry_run: Whether it was a dry run.
     """
 

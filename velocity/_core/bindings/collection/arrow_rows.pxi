@@ -1,9 +1,15 @@
 # Conversion between documents and Arrow's layout: the rows of a stream, and nested columns.
 # Included by engine.pyx.
 
+from bisect import bisect, insort
+
+from velocity._core.errors import DuplicateKeyError
+
 cdef extern from "value/arrow.h" nogil:
     ctypedef struct ArrowSchema "struct ArrowSchema":
+        const char *name
         int64_t n_children
+        ArrowSchema **children
         void (*release)(ArrowSchema *) noexcept nogil
     ctypedef struct ArrowArray "struct ArrowArray":
         int64_t length
@@ -33,11 +39,12 @@ cdef extern from "eval/key_table.h" nogil:
     ctypedef struct id_table "key_table":
         uint32_t count
     void key_table_free(id_table *t)
-    bint key_table_find(const id_table *t, const uint8_t *key, size_t size, uint32_t *number)
     vel_status key_table_add(id_table *t, const uint8_t *key, size_t size, uint32_t *number)
 
+cdef extern from "db/stamp.h" nogil:
+    enum: STAMP_STEP
+
 cdef enum:
-    IDS_REMEMBERED = 1000000  # limits the memory for finding a repeated id
     ROWS_TOGETHER = 4096  # small enough for other writers to run between batches
     ROWS_BYTES = 4194304  # a batch ends with the row that exceeds this
 
@@ -47,15 +54,19 @@ cdef class _Rows:
     """A stream and its current batch.
 
     The producer's callbacks are called without the GIL: they may wait for threads that need it.
+
+    Remembering all ids would take unbounded memory. So an id of an earlier slice is recognized by
+    the commit timestamp of its document. Until an id exists, rows are inserted without that read.
     """
 
     cdef ArrowArrayStream stream
     cdef ArrowSchema schema
     cdef ArrowArray array
     cdef arrow_plan *plan
-    cdef object new_id     # None if a column has the ids
-    cdef object on_repeat  # None once it has been called
-    cdef id_table seen     # hashes of ids
+    cdef object new_id  # None if a column has the ids
+    cdef bint replaces  # one of these ids has existed
+    cdef list commits   # the first and last commit timestamp of each stored slice, in order
+    cdef id_table seen  # the ids of the current slice
 
     cdef int open(self, object capsule) except -1:
         """Take over the stream, which the capsule would release with the GIL held."""
@@ -88,18 +99,41 @@ cdef class _Rows:
             raise_stream(&self.stream)
         return self.array.release != NULL
 
-    cdef int check_repeat(self, const vel_write *w, int64_t row) except -1:
-        cdef uint64_t hash = xxh3_64(w.id, w.id_size, 0)
-        cdef uint32_t count = self.seen.count, number = count
+    cdef size_t first_repeat(self, CollectionBase c, const vel_write *w, size_t count) except? 0:
+        """Return the first write of a slice whose id is that of an earlier row, or `count`."""
+        cdef size_t at, i
+        cdef uint32_t number
         cdef vel_status status
-        if count == IDS_REMEMBERED:
-            if not key_table_find(&self.seen, <const uint8_t *>&hash, sizeof(hash), &number):
-                return 0
-        elif status := key_table_add(&self.seen, <const uint8_t *>&hash, sizeof(hash), &number):
-            raise_status(NULL, status, NULL)
-        if number < count:
-            report, self.on_repeat = self.on_repeat, None
-            report((<const char *>w.id)[:w.id_size].decode(), number + 1, row)
+        key_table_free(&self.seen)
+        for at in range(0, count, READ_AT_ONCE):
+            documents = replaced_by(c, w + at, min(count - at, <size_t>READ_AT_ONCE))
+            for i in range(at, at + <size_t>len(documents)):
+                if status := key_table_add(&self.seen, w[i].id, w[i].id_size, &number):
+                    raise_status(NULL, status, NULL)
+                if number < i or self.has_stored(documents[i - at]):
+                    return i
+        return count
+
+    cdef bint has_stored(self, Document document) except -1:
+        if document is None or not self.commits:
+            return False
+        cdef int64_t stamp = record_stamp(document._record), first, last
+        if stamp < <int64_t>self.commits[0][0]:
+            return False
+        first, last = self.commits[bisect(self.commits, (stamp + 1,)) - 1]
+        # Timestamps from before a rewind of the clock have another phase.
+        return stamp <= last and (stamp - first) % STAMP_STEP == 0
+
+    cdef int add_commit(self, CollectionBase c, const vel_write *w, size_t count) except -1:
+        """Record a stored slice. Other threads may already have changed some of its documents."""
+        cdef size_t low = 0
+        cdef int64_t first = 0, last = 0
+        while low < count and not (first := stamp_of_write(c, w + low)):
+            low += 1
+        while low < count and not (last := stamp_of_write(c, w + count - 1)):
+            count -= 1
+        if first and last:
+            insort(self.commits, (first, last))
         return 0
 
     cdef void release_array(self) noexcept nogil:
@@ -118,6 +152,25 @@ cdef class _Rows:
                 self.stream.release(&self.stream)
 
 
+cdef list replaced_by(CollectionBase c, const vel_write *w, size_t count):
+    """Return the current document of each of up to READ_AT_ONCE writes, or None."""
+    cdef vel_key keys[READ_AT_ONCE]
+    cdef list documents = []
+    cdef size_t i
+    for i in range(count):
+        keys[i].id, keys[i].id_size = w[i].id, w[i].id_size
+    c._read_keys(NULL, keys, count, ADMIT_NONE, False, True, documents)
+    return documents
+
+
+cdef int64_t stamp_of_write(CollectionBase c, const vel_write *w) except -1:
+    """Return the commit timestamp of an applied write, or 0 if its document has changed since."""
+    cdef Document document = replaced_by(c, w, 1)[0]
+    if document is None or document.version != w.version:
+        return 0
+    return record_stamp(document._record)
+
+
 def encode_field(CollectionBase c, value):
     """Encode a value for a column of `put_rows`. Raises SchemaError."""
     cdef vel_buffer out
@@ -130,13 +183,11 @@ def encode_field(CollectionBase c, value):
         buffer_free(&out)
 
 
-def put_rows(CollectionBase c, ids, bint keep_id, east_us, on_repeat, object stream, encoded,
-             on_decline=None):
+def put_rows(CollectionBase c, ids, bint keep_id, east_us, object stream, encoded, on_decline=None):
     """Store each row of an Arrow stream capsule and return the number of rows.
 
-    `ids` is the name of a column, or a function that generates an id. `on_repeat` is called with
-    the first repeated id and its two row numbers, before the second is stored. For `east_us`,
-    see arrow_options. `encoded` has the numbers of the columns that hold results of encode_field.
+    `ids` is the name of a column, or a function that generates an id. For `east_us`, see
+    arrow_options. `encoded` has the numbers of the columns that hold results of encode_field.
 
     If the core declines columns, the stream stays in the capsule, and the result is that of
     `on_decline` for their numbers.
@@ -155,9 +206,11 @@ def put_rows(CollectionBase c, ids, bint keep_id, east_us, on_repeat, object str
     else:
         id_field = ids.encode()
         options.id_field = id_field
-        rows.on_repeat = on_repeat
+        rows.commits = []
     try:
         rows.open(stream)
+        if rows.new_id is not None:
+            reject_id_column(c, &rows.schema)
         if on_decline is not None:
             declined = bytearray(rows.schema.n_children)
             options.declined = <void *><char *>declined
@@ -185,17 +238,29 @@ def put_rows(CollectionBase c, ids, bint keep_id, east_us, on_repeat, object str
         rows.close()
 
 
+cdef int reject_id_column(CollectionBase c, const ArrowSchema *schema) except -1:
+    cdef int64_t i
+    for i in range(schema.n_children):
+        if schema.children[i].name != NULL and not strcmp(schema.children[i].name, "_id"):
+            raise SchemaError(
+                f"collection {c.name!r}: with auto_id, no query could find the column '_id'. Omit "
+                "auto_id to use it as the id, or drop or rename the column")
+    return 0
+
+
 cdef int64_t put_slice(CollectionBase c, _Rows rows, int64_t at, int64_t end,
                        int64_t before) except -1:
-    """Store the rows from `at` to `end`, or fewer if they are large. Return the next row."""
+    """Store the rows from `at` to `end`, or fewer if they are large. Return the next row to store.
+    """
     cdef _Batch batch = _Batch.__new__(_Batch, c._engine)
     cdef vel_error error
     cdef vel_status status = VEL_OK
     cdef vel_write *w
-    cdef size_t id_at, body_at, i
-    cdef int64_t first = before + at + 1
+    cdef size_t id_at, body_at, count, i
+    cdef int64_t start = at
     cdef Py_ssize_t size
     cdef bint has_ids = rows.new_id is None
+    cdef bint inserts = has_ids and not rows.replaces
     c._check()
     batch.expect(<size_t>(end - at))
     error.path[0] = error.what[0] = 0
@@ -209,7 +274,7 @@ cdef int64_t put_slice(CollectionBase c, _Rows rows, int64_t at, int64_t end,
                 status = arrow_body(rows.plan, &rows.array, at, &batch.bodies, &error)
             w = <vel_write *>(batch.writes.data + batch.writes.size)
             write_begin(w, c.c, c._name, 0, <const void *>id_at, body_at - id_at, WRITE_PUT,
-                        REQUIRE_NONE)
+                        REQUIRE_ABSENT if inserts else REQUIRE_NONE)
             w.body = <const uint8_t *>body_at
             w.body_size = <uint32_t>(batch.bodies.size - body_at)
             batch.writes.size += sizeof(vel_write)
@@ -217,7 +282,8 @@ cdef int64_t put_slice(CollectionBase c, _Rows rows, int64_t at, int64_t end,
     if status:
         raise_rows(c, status, &error, f"row {before + at}, ")
     w = <vel_write *>batch.writes.data
-    for i in range(batch.writes.size // sizeof(vel_write)):
+    count = batch.count()
+    for i in range(count):
         if has_ids:
             w[i].id = batch.bodies.data + <size_t>w[i].id
         else:
@@ -225,10 +291,21 @@ cdef int64_t put_slice(CollectionBase c, _Rows rows, int64_t at, int64_t end,
             batch.ids.append(id)
             w[i].id = <const uint8_t *>id_bytes(id, &size)
             w[i].id_size = <uint32_t>size
-        if rows.on_repeat is not None:
-            rows.check_repeat(&w[i], first + <int64_t>i)
         w[i].hash = engine_hash(c.e, w[i].id, w[i].id_size)
-    batch.run()
+    if rows.replaces and (i := rows.first_repeat(c, w, count)) < count:
+        id = (<const char *>w[i].id)[:w[i].id_size].decode()
+        raise SchemaError(
+            f"collection {c.name!r}: row {before + start + i + 1}, an earlier row has the same id "
+            f"{id!r:.80}. Pass a unique column as id_field, or auto_id=True")
+    try:
+        batch.run()
+    except DuplicateKeyError:
+        if not inserts:
+            raise
+        rows.replaces = True
+        return start
+    if has_ids:
+        rows.add_commit(c, w, count)
     return at
 
 

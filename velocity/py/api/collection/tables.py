@@ -117,7 +117,7 @@ class CollectionTables(CollectionQueries):
             data: Any source of an Arrow stream, such as a PyArrow table, a Polars or pandas
                 DataFrame, or a DuckDB result.
             id_field: The column that holds the ids, as strings or integers. It is also stored as a
-                field, unless it is `_id`. If ids repeat, the last row wins, with a `UsageWarning`.
+                field, unless it is `_id`.
             auto_id: Generate ids, as `add` does, and store all columns as fields.
             timezone: The time zone for timestamp columns that have none: `"UTC"` or an offset such
                 as `"+02:00"`. With None they remain naive, which requires native types.
@@ -127,7 +127,8 @@ class CollectionTables(CollectionQueries):
             The number of rows stored.
 
         Raises:
-            SchemaError: A row cannot be stored. Earlier rows may have been stored.
+            SchemaError: A row cannot be stored, or has the id of an earlier row. Earlier rows may
+                have been stored.
         """
         from velocity.py.api.dataframes import columns
 

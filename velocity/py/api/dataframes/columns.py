@@ -18,7 +18,7 @@ from velocity._core.document import Document
 from velocity._core.engine import ColumnData, ColumnsBase, Engine, nested_column, put_rows
 from velocity._core.errors import QueryError, SchemaError
 from velocity._core.limits import expect
-from velocity._core.usage import warn_application
+from velocity._core.usage import unchecked
 from velocity.py.api.dataframes.arrow_types import array_of
 from velocity.py.api.dataframes.nested_arrays import bitmap, naive_times, nested_array
 from velocity.py.api.dataframes.shapes import EXACT_MAX
@@ -56,7 +56,7 @@ def in_memory(
         for each in documents
     )
     while batch := list(islice(rows, COPY_BATCH)):
-        copy.put_many(batch)
+        unchecked(copy.put_many, batch)  # a stored document may have any field `_id`
     return copy
 
 
@@ -121,7 +121,7 @@ def put_arrow(
     ids = new_id if auto_id else id_field
     zone = fixed_zone(timezone)
     east_us = None if zone is None else zone.utcoffset(None) // dt.timedelta(microseconds=1)
-    put = partial(put_rows, target, ids, ids != ID, east_us, _warn_of_repeat)
+    put = partial(put_rows, target, ids, ids != ID, east_us)
     capsule = stream()
 
     def put_declined(declined: list[int]) -> int:
@@ -131,13 +131,6 @@ def put_arrow(
         return int(converted(target, capsule, declined, zone).store(put))
 
     return put(capsule, (), put_declined)
-
-
-def _warn_of_repeat(id: str, first: int, second: int) -> None:
-    warn_application(
-        f"rows {first} and {second} have the same id {id!r:.80}, and only the last row of each id "
-        "is kept. Pass a unique column as id_field, or auto_id=True"
-    )
 
 
 def _selected_columns(
@@ -247,7 +240,7 @@ def _plain_array(numpy: Any, data: ColumnData) -> Any:
     kinds = data.met & ~NULL
     if not kinds:
         return numpy.zeros(data.count)
-    if not kinds & ~(INT | FLOAT):
+    if not kinds & ~(INT | FLOAT) and not has_long_integers_among_floats(numpy, data):
         return _numbers(numpy, data, kinds)
     if kinds == BOOL:
         return raw_values(numpy, data) != 0
@@ -289,9 +282,9 @@ def arrow_array(numpy: Any, pyarrow: Any, data: ColumnData) -> Any:
         expect(pyarrow.py_buffer(data.text).size + 16 * data.count)  # pyarrow copies the values
         return array_of(pyarrow, data.name, objects)
     if has_long_integers_among_floats(numpy, data):
-        warn_application(
-            f"field {data.name!r} mixes floats and integers beyond 2**53, which its Arrow column "
-            "rounds. To keep them, use to_pandas()"
+        raise QueryError(
+            f"cannot convert the values of field {data.name!r} to one Arrow type: it mixes floats "
+            "and integers beyond 2**53. Use to_pandas() or column(), which keep both"
         )
     valid = None
     if data.met & NULL:

@@ -89,7 +89,7 @@ def delete_all(collection: Collection, ids: list[str], chunk: int = DELETE_CHUNK
 
 def put_in_chunks(collection: Collection, documents: Iterator[Document]) -> None:
     begun = False
-    while chunk := [(each.id, each.fields) for each in islice(documents, PUT_CHUNK)]:
+    while chunk := [(each.id, each) for each in islice(documents, PUT_CHUNK)]:
         with finishing("Some rows were stored") if begun else nullcontext():
             collection.put_many(chunk)
         begun = True

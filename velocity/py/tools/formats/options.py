@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from datetime import tzinfo
 from typing import NamedTuple
 
+from velocity.py.tools.formats.errors import InputError
 from velocity.py.tools.formats.spelling import option
 
 ALL_COLUMNS = "*"  # in `types`, the columns that are not named
@@ -106,15 +107,15 @@ class ReadOptions(NamedTuple):
         return str(name).strip().lower() in map(str.lower, names)
 
 
-def unused_options(format: str, options: ReadOptions) -> list[str]:
-    """Return a warning for each option that was given, but has no effect on a format."""
-    conversions = ("decimal", "dates") if options.types or options.target_types else ()
-    return [
-        f"{option(name)} has no effect on {format} files"
-        + (f", except together with {option('types')}" if name in ("decimal", "dates") else "")
-        for name, formats in _FORMATS_OF.items()
-        if getattr(options, name) is not None and format not in formats and name not in conversions
-    ]
+def check_options(format: str, options: ReadOptions) -> None:
+    """Raise InputError for an option that was given, but has no effect on a format."""
+    has_conversions = bool(options.types or options.target_types)
+    for name, formats in _FORMATS_OF.items():
+        converts = name in ("decimal", "dates")
+        if getattr(options, name) is None or format in formats or (converts and has_conversions):
+            continue
+        remedy = f"Omit it, or add {option('types')}" if converts else "Omit it"
+        raise InputError(f"{option(name)} has no effect on {format} files. {remedy}")
 
 
 def types_option(name: str, type: str) -> str:

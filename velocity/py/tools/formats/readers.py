@@ -28,7 +28,7 @@ from velocity.py.tools.formats.extended_json import extended_wrappers
 from velocity.py.tools.formats.extensions import extension_of, format_of
 from velocity.py.tools.formats.json_text import Wrappers
 from velocity.py.tools.formats.notes import Notes
-from velocity.py.tools.formats.options import ReadOptions, unused_options
+from velocity.py.tools.formats.options import ReadOptions, check_options
 from velocity.py.tools.formats.spelling import option
 from velocity.py.tools.formats.streams import (
     START,
@@ -91,7 +91,9 @@ def read(file: io.BufferedReader, path: str, options: ReadOptions, opened: ExitS
     start = content.peek(START)[:START]
     _reject_unsupported(start, not options.format and not options.encoding)
     format = _chosen_format(start, path, options)
-    lines = unused_options(format, options) if start else ["the file is empty"]
+    if start:
+        check_options(format, options)
+    lines = [] if start else ["the file is empty"]
     given = _Input(content, start, path, content is file, opened)
     if format in ("csv", "tsv"):
         return Source(_delimited(given, format, options, lines), notes=lines, format=format)
@@ -170,13 +172,15 @@ def _unpacked(
 
 def read_database(path: str, options: ReadOptions) -> Source:
     """Read an SQLite database that the application may have open."""
+    check_options("sqlite", options)
     values = sqlite.rows(path, options.table)
-    return Source(_until_damage(values), "row", {}, unused_options("sqlite", options), "sqlite")
+    return Source(_until_damage(values), "row", {}, [], "sqlite")
 
 
 def read_folder(parts: list[parquet_folders.Part], options: ReadOptions) -> Source:
     """Read the Parquet files of a directory."""
-    lines = unused_options("parquet", options)
+    check_options("parquet", options)
+    lines: list[str] = []
     values = parquet_folders.rows(parts, options, Notes(lines))
     return Source(_until_damage(values), "row", {}, lines, "parquet")
 

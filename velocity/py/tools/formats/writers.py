@@ -11,15 +11,14 @@ from velocity.py.tools.formats.extended_json import WRAPPER_NAMES
 from velocity.py.tools.formats.json_text import dump_json, to_plain
 from velocity.py.tools.formats.msgpack_values import msgpack
 from velocity.py.tools.formats.selection import Selection
-from velocity.py.tools.formats.spelling import option
 
-SINGLE_COLLECTION = ("csv", "tsv", "parquet", "arrow", "bson", "yaml")  # one collection per file
+WITH_TABLES = ("sqlite", "xlsx")  # the formats that keep several collections apart
 
 
 def write(file: IO[bytes], format: str, selections: Sequence[Selection]) -> None:
     """Write any format but SQLite. Each selection records the values that it cannot hold."""
     if format in ("json", "msgpack"):
-        _objects(file, selections, format)
+        _objects(file, selections[0], format)
     elif format in ("csv", "tsv"):
         csv_writer.write(file, selections[0], "\t" if format == "tsv" else ",")
     elif format == "bson":
@@ -32,7 +31,7 @@ def write(file: IO[bytes], format: str, selections: Sequence[Selection]) -> None
         columnar_writer.write(file, selections[0], format)
 
 
-def _objects(file: IO[bytes], selections: Sequence[Selection], format: str) -> None:
+def _objects(file: IO[bytes], selection: Selection, format: str) -> None:
     packer = msgpack().Packer() if format == "msgpack" else None
 
     def pack(fields: dict[str, Any]) -> Any:
@@ -40,11 +39,5 @@ def _objects(file: IO[bytes], selections: Sequence[Selection], format: str) -> N
             return packer.pack(to_plain(fields, True, WRAPPER_NAMES))
         return dump_json(fields, taken=WRAPPER_NAMES).encode() + b"\n"
 
-    for selection in selections:
-        if selection is not selections[0]:
-            selection.add_warning(
-                "its documents follow those of another collection, and plain documents do not name "
-                f"theirs. To keep collections apart, omit {option('id_field')}"
-            )
-        for _, fields in selection.rows():
-            file.write(pack(fields))
+    for _, fields in selection.rows():
+        file.write(pack(fields))

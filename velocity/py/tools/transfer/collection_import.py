@@ -6,9 +6,7 @@ from contextlib import suppress
 from typing import Any
 
 from velocity._core.errors import SchemaError, VelocityError
-from velocity._core.plurals import counted
 from velocity._core.suggestions import did_you_mean
-from velocity._core.usage import warn_application
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.handles import ProxyCollection
@@ -37,15 +35,9 @@ def import_file(
     try:
         with keyword_spelling():
             settings = settings_of(collection.name, options)
-            report = import_files(_paths(path), settings, _Target(collection), model)
+            return import_files(_paths(path), settings, _Target(collection), model)
     except InputError as error:
         raise SchemaError(str(error)) from None
-    if report.repeated and not (settings.dry_run or settings.insert_only):
-        warn_application(
-            f"{counted(report.repeated, 'rows')} replaced an earlier row with the same id. "
-            "To keep all, pass auto_id=True, or several columns as id_field"
-        )
-    return report
 
 
 def _paths(path: Paths) -> list[str]:
@@ -95,9 +87,6 @@ class _Target:
 
     def skipped(self, error: str) -> None:
         """The report lists it."""
-
-    def warn(self, note: str) -> None:
-        warn_application(note)
 
     def stopped(self, error: BaseException, hint: str) -> None:
         if isinstance(error, VelocityError):

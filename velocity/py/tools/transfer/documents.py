@@ -5,17 +5,18 @@ from typing import Any, Protocol
 
 from velocity._core.errors import VelocityError
 from velocity.py.language.id_field import ID
+from velocity.py.tools.formats.column_names import RECORD
 from velocity.py.tools.formats.csv.reader import Delimited, Run
 from velocity.py.tools.formats.errors import CorruptInputError, InputError
 from velocity.py.tools.formats.json_text import wrappers_of
 from velocity.py.tools.formats.notes import Remedy
-from velocity.py.tools.formats.options import ReadOptions
+from velocity.py.tools.formats.options import ReadOptions, named_option
 from velocity.py.tools.formats.readers import TABLES, Source
 from velocity.py.tools.formats.spelling import option
+from velocity.py.tools.transfer.cleaning import cleaned
 from velocity.py.tools.transfer.destination import Destination
 from velocity.py.tools.transfer.generated_ids import IdGenerator
 from velocity.py.tools.transfer.ids import IdFields, field_list
-from velocity.py.tools.transfer.lookalikes import Normalizer, has_lookalikes
 from velocity.py.tools.transfer.names import Nesting, renamed
 from velocity.py.tools.transfer.plan import Plan
 from velocity.py.tools.transfer.records import expiry_of, fields_of
@@ -65,7 +66,9 @@ class Documents:
         self._is_plain, self._name = settings.is_plain, settings.collection or ""
         self._collection: str | None = None  # the first collection that a record names
         self._position = InputPosition(0, "", 0, 0)  # of the last value
-        self._normalizer = Normalizer(settings.clean)
+        names = [settings.rename.get(name, name).lower() for name in settings.id_fields]
+        self._has_ids_in_id_field = names == [ID]
+        self._unused_option = _option_for_plain_documents(settings)
         self._nesting = Nesting(settings.nest)
 
     def add_all(self, source: Source, options: ReadOptions, prefix: str) -> None:
@@ -87,16 +90,11 @@ class Documents:
         self._plan.dated |= (values if isinstance(values, Delimited) else self._retyping).dated
         self._plan.advised |= {note.column for note in source.notes if isinstance(note, Remedy)}
         if isinstance(values, Delimited):
+            self._plan.inferred.update(values.names)
             self._plan.check_notations(values.notations(), prefix)
 
     def notes(self) -> list[str]:
-        settings, reading = self._settings, self._settings.reading
-        notes = self._nesting.notes() + self._normalizer.notes()
-        if not self._is_plain and (reading.nulls or reading.types or settings.nest):
-            notes.append(_no_effect("null", "types", "nest"))
-        if not self._is_plain and (settings.rename or reading.date_formats or reading.timezone):
-            notes.append(_no_effect("rename", "date_format", "timezone"))
-        return notes
+        return self._nesting.notes()
 
     def _add(self, line: int, value: Any) -> None:
         number, unit, last, nth = self._position
@@ -152,6 +150,7 @@ class Documents:
         numbers = range(first, first + len(run.lines))
         is_changed = settings.clean or settings.nest or settings.rename or self._model
         is_simple = self._is_plain and first > settings.skip and not is_changed
+        is_simple &= self._has_ids_in_id_field or ID not in run.columns
         ids = None
         if is_simple and not any(name.startswith("$") for name in run.columns):
             ids = (
@@ -165,11 +164,7 @@ class Documents:
             return
         positions = InputPosition.of_rows(numbers, self._position.unit, run.lines)
         self._position = positions[-1]
-        self._destination.summary.hidden_ids |= settings.auto_id and ID in run.columns
         self._nesting.applied(run.columns)  # only records the dotted names
-        if any(map(has_lookalikes, run.columns.values())):
-            for position, document in zip(positions, run.documents):
-                self._normalizer.checked(position, document)
         documents = InputDocument.of_rows(positions, self._name, ids, run.documents)
         self._destination.add(documents, run.size // len(documents) + 1)
 
@@ -181,11 +176,16 @@ class Documents:
         if not self._is_plain:
             return self._record(position, value)
         fields = self._plan.finished(self._retyping.applied(fields_of(value, self._wrappers)))
-        fields = self._normalizer.checked(position, fields)
+        fields = cleaned(fields) if self._settings.clean else fields
         auto_id = self._settings.auto_id
         id = _placeholder(position.number) if auto_id else self._ids.of_document(value, fields)
         fields = self._nesting.applied(renamed(fields, self._settings.rename))
-        self._destination.summary.hidden_ids |= auto_id and ID in fields
+        if ID in fields and not self._has_ids_in_id_field and fields[ID] != id:
+            if RECORD not in fields:  # a job has its id in its record
+                raise InputError(
+                    f"the field {ID!r} must be the document's id, got {fields[ID]!r:.80}. Use "
+                    f"{option('id_field', ID)}, or {named_option('rename', ID, 'source_id')}"
+                )
         return InputDocument(position, self._name, id, fields, 0)
 
     def _record(self, position: InputPosition, value: dict[str, Any]) -> InputDocument:
@@ -201,6 +201,8 @@ class Documents:
                 f"unexpected key {extra!r} in an export record. "
                 f"Use {option('id_field', 'id')} to import the entire object as a document"
             )
+        if self._unused_option:
+            raise InputError(f"{self._unused_option} has no effect on export records. Omit it")
         collection = self._collection_for(value.get("collection"))
         expiry = expiry_of(value.get("expires"))
         wrappers = wrappers_of(self._destination.has_native_types(collection))
@@ -224,6 +226,12 @@ class Documents:
         return requested
 
 
-def _no_effect(*names: str) -> str:
-    *others, last = (option(name) for name in names)
-    return f"{', '.join(others)} and {last} have no effect on export records"
+def _option_for_plain_documents(settings: Settings) -> str:
+    """Return the first option that was given and does not apply to export records, or ""."""
+    reading = settings.reading
+    given = {
+        "null": reading.nulls, "types": reading.types, "date_format": reading.date_formats,
+        "timezone": reading.timezone, "nest": settings.nest, "rename": settings.rename,
+        "clean": settings.clean,
+    }  # fmt: skip
+    return next((option(name) for name, value in given.items() if value), "")

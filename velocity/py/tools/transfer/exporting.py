@@ -18,7 +18,7 @@ from velocity.py.tools.formats.msgpack_values import msgpack
 from velocity.py.tools.formats.readers import FORMATS
 from velocity.py.tools.formats.selection import Selection
 from velocity.py.tools.formats.spelling import keyword_spelling, option
-from velocity.py.tools.formats.writers import SINGLE_COLLECTION, write
+from velocity.py.tools.formats.writers import WITH_TABLES, write
 from velocity.py.tools.transfer.export_files import check_replaceable, replacing, write_sqlite
 from velocity.py.tools.transfer.progress import NoProgress, Progress
 from velocity.py.tools.transfer.queue_rows import QueueSelection, QueueSheetSelection
@@ -76,12 +76,12 @@ def export(
 
     Raises InputError.
     """
-    warnings = []
     if not format and not format_of(path) and extension_of(path):
-        warnings.append(
-            f"the extension {extension_of(path)!r} is not that of a supported format, so the file "
-            f"is JSON Lines. Use {option('format')} to select another"
+        raise InputError(
+            f"the extension {extension_of(path)!r} is not that of a supported format. Use "
+            f"{option('format')} with one of {', '.join(FORMATS)}"
         )
+    warnings = []
     format = format or format_of(path) or "json"
     with one_state(collections) as state:
         selections = [
@@ -99,7 +99,7 @@ def export(
                 f"{option('id_field')}"
             )
         else:
-            warnings += _write_documents(path, format, selections)
+            warnings = _write_documents(path, format, selections)
     return Exported(sum(each.count for each in selections), warnings)
 
 
@@ -114,9 +114,10 @@ def _selection(
 
 def _write_documents(path: str, format: str, selections: list[Selection]) -> list[str]:
     """Write plain documents, and return the warnings."""
-    if format in SINGLE_COLLECTION and len(selections) != 1:
+    if format not in WITH_TABLES and len(selections) != 1:
         listed = ", ".join(each.collection.name for each in selections) or "none"
-        raise InputError(f"format {format} requires exactly one collection, got {listed}")
+        plain = f" with {option('id_field')}" if format in _WITH_RECORDS else ""
+        raise InputError(f"format {format}{plain} requires exactly one collection, got {listed}")
     warnings = []
     if format == "sqlite":
         warnings += write_sqlite(path, selections)

@@ -9,12 +9,11 @@ import os
 from collections.abc import Generator, Iterable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from itertools import chain
-from tempfile import TemporaryDirectory, TemporaryFile
+from tempfile import TemporaryFile
 from typing import NamedTuple, cast
 
 from velocity._core.errors import StorageError
 from velocity.py.api.database import VelocityDB
-from velocity.py.config.settings import Config
 from velocity.py.platform.temporary import temporary_directory
 from velocity.py.records.importing import ImportReport
 from velocity.py.runtime.files import DISK_FULL
@@ -29,6 +28,7 @@ from velocity.py.tools.transfer.documents import Documents, Model
 from velocity.py.tools.transfer.generated_ids import IdGenerator, identity_of
 from velocity.py.tools.transfer.mongodump import define_indexes
 from velocity.py.tools.transfer.plan import Plan
+from velocity.py.tools.transfer.scratch import SeenIds, scratch_database
 from velocity.py.tools.transfer.settings import Settings
 from velocity.py.tools.transfer.spool import NO_SPACE, Spool
 from velocity.py.tools.transfer.summary import Summary
@@ -36,6 +36,8 @@ from velocity.py.tools.transfer.target import Target
 from velocity.py.tools.transfer.validation import Validation
 
 _SEQUENTIAL = ("json", "msgpack", "bson")  # the other formats are read to their end anyway
+_VALIDATION_CACHE = "100MB"
+_STREAM_CACHE = "16MB"  # it is in use together with that of the target
 
 
 class _Input(NamedTuple):
@@ -57,14 +59,18 @@ def import_files(
         target.find(settings.collection) if settings.collection and settings.is_plain else None
     )
     native_types = target.native_types if existing is None else existing.native_types
-    plan = Plan(settings, existing, native_types, None if model is None else model.types)
+    model_types = None if model is None else model.types
+    plan = Plan(settings, existing, native_types, model_types, has_several_files=len(paths) > 1)
     summary = Summary()
     try:
         with closing(_inputs(paths, plan)) as inputs:
             first = next(inputs)
             ids = _id_generator(paths, settings, target) if settings.auto_id else None
             if first.is_stream and len(paths) == 1 and not settings.dry_run:
-                with writing(settings, target, summary, ids, None) as writer:
+                with (
+                    scratch_database(_STREAM_CACHE) as scratch,
+                    writing(settings, target, summary, ids, SeenIds(scratch), None) as writer,
+                ):
                     documents = Documents(settings, target, plan, writer, model, ids)
                     documents.add_all(first.source, first.options, first.prefix)
                 notes = [*first.source.notes, *plan.unmatched_options(), *documents.notes()]
@@ -75,11 +81,7 @@ def import_files(
     except MemoryError:
         raise InputError(f"{OUT_OF_MEMORY} (0 documents imported)") from None
     if settings.is_plain:
-        notes += plan.notes(len(paths) > 1)
-    for mismatch in plan.mismatches():
-        may_be_repair = mismatch.stored == "string" and summary.replaced >= plan.stored_count
-        if not (may_be_repair or settings.dry_run):
-            target.warn(str(mismatch))
+        notes += plan.notes()
     return ImportReport(
         documents=summary.documents,
         replaced=summary.replaced,
@@ -88,7 +90,7 @@ def import_files(
         invalid=summary.invalid,
         errors=summary.errors,
         columns=plan.columns(),
-        notes=[*notes, *summary.notes(settings.insert_only)],
+        notes=[*notes, *summary.notes()],
         dry_run=settings.dry_run,
     )
 
@@ -112,7 +114,7 @@ def _validate_and_store(
     notes: list[str] = []
     with TemporaryFile(buffering=0, dir=temporary_directory()) as file:
         spool = Spool(file)
-        with _scratch_database() as scratch:
+        with _validation_database() as scratch:
             validation = Validation(settings, target, scratch, summary, ids, spool)
             documents = Documents(settings, target, plan, validation, model, ids)
             for each in inputs:
@@ -122,9 +124,10 @@ def _validate_and_store(
             validation.finish()
         if problem := next(plan.unmatched_options(), ""):
             raise InputError(problem)
+        plan.check_inferred_types(validation.replaces_all)
         if not settings.dry_run:
             summary.forget_writes()
-            with writing(settings, target, summary, ids, spool.documents) as writer:
+            with writing(settings, target, summary, ids, None, spool.documents) as writer:
                 for name, define in validation.definitions:
                     writer.define(name, define)
                 writer.described = validation.described
@@ -138,16 +141,14 @@ def _validate_and_store(
 
 
 @contextmanager
-def _scratch_database() -> Iterator[VelocityDB]:
-    """It is on disk because the input may be larger than memory."""
-    with TemporaryDirectory(dir=temporary_directory()) as directory:
-        try:
-            with VelocityDB(Config(data_dir=directory, storage_mode="persistent")) as db:
-                yield db
-        except StorageError as error:
-            if error.errno not in (*DISK_FULL, errno.EFBIG):  # the target is only read meanwhile
-                raise
-            raise StorageError(f"{error}. {NO_SPACE}") from None
+def _validation_database() -> Iterator[VelocityDB]:
+    try:
+        with scratch_database(_VALIDATION_CACHE) as db:
+            yield db
+    except StorageError as error:
+        if error.errno not in (*DISK_FULL, errno.EFBIG):  # the target is only read meanwhile
+            raise
+        raise StorageError(f"{error}. {NO_SPACE}") from None
 
 
 def _inputs(paths: Sequence[str], plan: Plan) -> Generator[_Input]:

@@ -1,6 +1,6 @@
 """The column plan: types from the options, the target and the data, in that order of precedence."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import date, datetime, timedelta, timezone, tzinfo
 from decimal import Decimal
 from itertools import islice
@@ -94,6 +94,7 @@ class Plan:
 
     Attributes:
         dated: The columns to which --date-format was applied.
+        inferred: The columns of delimited text, which has no types of its own.
         advised: The columns of strings for which a reader has named the option that converts them.
     """
 
@@ -103,15 +104,13 @@ class Plan:
         target: Collection | None,
         native_types: bool,
         model_types: Mapping[str, str] | None,
+        has_several_files: bool,
     ) -> None:
         """`target` is None if it is new. A model takes native values, and converts them itself."""
         self._settings, self._is_new = settings, target is None
+        self._has_several_files = has_several_files
         sample = {} if target is None else _stored_sample(target)
         self._stored = _uniform(sample)
-        self.stored_count = 0  # of documents before the import, for the warning about mismatches
-        if target is not None:
-            with advisory():
-                self.stored_count = target._estimated_count()
         # Most files cannot express a native type. Other strings may stem from one bad cell.
         types = {
             name: TargetType(type, "documents")
@@ -134,6 +133,7 @@ class Plan:
         self._notes = Notes(self._lines)
         self._notations: dict[tuple[str, str], Notation] = {}
         self.dated: set[str] = set()
+        self.inferred: set[str] = set()
         self.advised: set[str] = set()
         self._any_date_format = self._options.date_formats.get(ALL_COLUMNS, "")
         self._fitting: dict[str, str] = {}
@@ -245,7 +245,8 @@ class Plan:
         formats, seen = self._options.date_formats, self._columns
         if not seen:
             return
-        for keyword, names in ("rename", self._settings.rename), ("date_format", formats):
+        named = {"types": self._options.types, "rename": self._settings.rename}
+        for keyword, names in (named | {"date_format": formats}).items():
             for name in sorted(names.keys() - {ALL_COLUMNS, *seen}):
                 problem = f"column {name!r} not found{did_you_mean(name, seen)}"
                 yield option_problem(keyword, problem)
@@ -266,7 +267,23 @@ class Plan:
         )
         return "data" if is_other else origin
 
-    def mismatches(self) -> Iterator[Mismatch]:
+    def check_inferred_types(self, replaces_all: Callable[[str], bool]) -> None:
+        """Raise InputError if inference would give a field values of different types.
+
+        A corrected file may replace all documents in which a bad cell has left strings.
+        """
+        inferred = [each for each in self._mismatches() if each.column in self.inferred]
+        has_strings = any(each.stored == "string" for each in inferred)
+        is_repair = has_strings and replaces_all(self._settings.collection or "")
+        for mismatch in inferred:
+            if not (is_repair and mismatch.stored == "string"):
+                own = types_option(mismatch.column, mismatch.type.rpartition(" or ")[2])
+                raise InputError(f"{mismatch}. To store it as it is, use {own}")
+        for name, column in self._columns.items() if self._has_several_files else ():
+            if name in self.inferred and " or " in column.type:
+                raise InputError(_mixed_types(name, column))
+
+    def _mismatches(self) -> Iterator[Mismatch]:
         """Yield each inferred column whose type differs from that of some stored documents."""
         for column in self.columns():
             stored = self._stored.get(column.field)
@@ -276,15 +293,13 @@ class Plan:
                 continue
             yield Mismatch(column.name, column.type, stored)
 
-    def notes(self, has_several_files: bool) -> list[str]:
+    def notes(self) -> list[str]:
         """Report columns whose type may be unintended, unless they are `advised`."""
         options, iso = self._options, []
-        for name in sorted(options.types.keys() - {ALL_COLUMNS, *self._columns}):
-            self._notes.add(option_problem("types", f"no document has a field {name!r}"))
-        for mismatch in self.mismatches():
+        for mismatch in self._mismatches():
             self._notes.add(str(mismatch))
         for name, column in self._columns.items():
-            if note := self._type_note(name, column, has_several_files):
+            if note := self._type_note(name, column):
                 self._notes.add(note)
             is_open = options.type_of(name) == "auto" and name not in (ID, options.id_field)
             if is_open and name not in self.advised:
@@ -299,7 +314,7 @@ class Plan:
             )
         return self._lines
 
-    def _type_note(self, name: str, column: _Values, has_several_files: bool) -> str:
+    def _type_note(self, name: str, column: _Values) -> str:
         options = self._options
         if options.type_of(name) in ("decimal", "naive_time") and not options.native_types:
             return (
@@ -315,9 +330,13 @@ class Plan:
                 f"and {option('null')} for the cells that are not dates"
             )
         has_zoned = options.timezone and "datetime" in column.types
-        if (has_several_files or has_zoned) and " or " in column.type:
-            return f"column {name!r} has the type {column.type}. Select one with {option('types')}"
+        if (self._has_several_files or has_zoned) and " or " in column.type:
+            return _mixed_types(name, column)
         return ""
+
+
+def _mixed_types(name: str, column: _Values) -> str:
+    return f"column {name!r} has the type {column.type}. Select one with {option('types')}"
 
 
 def _declared_types(collection: Collection) -> dict[str, TargetType]:

@@ -14,7 +14,7 @@ NO_SPACE = "Nothing was imported. Set TMPDIR to a directory with enough space fo
 
 
 class Spool:
-    """A sequence of batches that is written once and then read once."""
+    """A sequence of batches that is written once and then read."""
 
     def __init__(self, file: IO[bytes]) -> None:
         """`file` is unbuffered, so that a full disk is noticed before the first batch is read."""

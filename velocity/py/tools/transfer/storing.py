@@ -2,7 +2,7 @@
 
 import time
 from collections import defaultdict
-from collections.abc import Container, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime, timedelta
 
 from velocity._core.errors import (
@@ -14,6 +14,7 @@ from velocity._core.errors import (
     VelocityError,
 )
 from velocity._core.plurals import counted
+from velocity._core.usage import unchecked
 from velocity.py.api.backend import Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
@@ -27,6 +28,8 @@ from velocity.py.tools.transfer.target import Target
 
 # Errors of the database, which --on-error skip must not take for those of a document.
 FATAL = (DatabaseClosedError, ReadOnlyError, StorageError, UnavailableError)
+
+Keys = set[tuple[str, str]]  # the collections and ids of documents
 
 
 class Store:
@@ -79,20 +82,17 @@ class Store:
             self._read = batch[-1].position.number
 
     def _apply(self, handles: Mapping[str, Collection], batch: list[InputDocument]) -> None:
-        self._write(handles, batch, stamps(handles, batch))
+        """Store a batch atomically. Raises VelocityError."""
+        raise NotImplementedError
 
     def _write(
-        self,
-        handles: Mapping[str, Collection],
-        batch: list[InputDocument],
-        existing: dict[tuple[str, str], int],
+        self, handles: Mapping[str, Collection], batch: list[InputDocument], existing: Keys
     ) -> None:
-        insert_only = self._settings.insert_only
-        stored = _with_free_ids(batch, existing) if insert_only else batch
+        insert_only, stored = self._settings.insert_only, batch
+        if insert_only:
+            stored = [each for each in batch if (each.collection, each.id) not in existing]
         _commit(self._db, handles, stored)
-        self.summary.count(batch, existing, insert_only)
-        if not self.summary.first_stamp:
-            self.summary.first_stamp = min(stamps(handles, stored).values(), default=0)
+        self.summary.count(len(batch), len(existing), insert_only)
 
 
 def operations(collections: Mapping[str, Collection], batch: list[InputDocument]) -> Iterator[Op]:
@@ -112,7 +112,7 @@ def _commit(
         # A node takes that for a transaction, which eventual collections do not support. A batch
         # has no absolute expiry times, so documents expire later by the duration of the call.
         now = time.time_ns()
-        db.batch(
+        puts = [
             BatchOperation(
                 "put",
                 each.collection,
@@ -121,29 +121,18 @@ def _commit(
                 ttl=max(each.expiry - now, 1000) / 1e9 if each.expiry else None,
             )
             for each in batch
-        )
+        ]
+        unchecked(db.batch, puts)  # an exported document keeps any field `_id`
 
 
-def stamps(
-    collections: Mapping[str, Collection], batch: list[InputDocument]
-) -> dict[tuple[str, str], int]:
-    """Return the commit timestamps of those documents of a batch that exist in `collections`."""
+def existing_keys(collections: Mapping[str, Collection], batch: list[InputDocument]) -> Keys:
+    """Return the keys of those documents of a batch that exist in `collections`."""
     ids = defaultdict(list)
-    for each in batch:
+    for each in batch if collections else ():
         ids[each.collection].append(each.id)
     return {
-        (name, document.id): document._stamp
+        (name, document.id)
         for name, collection in collections.items()
         for document in collection._unpinned().get_many(ids[name])
         if document is not None
     }
-
-
-def _with_free_ids(
-    batch: list[InputDocument], existing: Container[tuple[str, str]]
-) -> list[InputDocument]:
-    """Return the first document of a batch for each id that does not exist."""
-    first: dict[tuple[str, str], InputDocument] = {}
-    for each in batch:
-        first.setdefault((each.collection, each.id), each)
-    return [each for key, each in first.items() if key not in existing]

@@ -35,8 +35,5 @@ class Target(Protocol):
     def skipped(self, error: str) -> None:
         """Report an invalid document at once, since a pipe may never end."""
 
-    def warn(self, note: str) -> None:
-        """Show a note of the report to a caller that may not read it."""
-
     def stopped(self, error: BaseException, hint: str) -> None:
         """Report how to resume after an error that is not the file's."""

@@ -14,7 +14,6 @@ from velocity._core.document import Document
 from velocity._core.engine import Scan
 from velocity._core.errors import SchemaError
 from velocity._core.limits import checked
-from velocity._core.usage import warn_application
 from velocity.py.api.collection import Collection
 from velocity.py.api.dataframes import columns
 from velocity.py.api.typed.collection import TypedCollection
@@ -123,7 +122,7 @@ class _Model:
         return dict(typed._binding.fields(typed.name, id, given, typed._declared, False, replaced))
 
     def _without_id(self, id: str, fields: dict[str, Any]) -> dict[str, Any]:
-        """Omit the columns that only hold the id. Warn if that of the id field has another."""
+        """Omit the columns that only hold the id. Raises InputError if one has another."""
         binding = self._typed._binding
         kept = {
             name: value
@@ -132,10 +131,10 @@ class _Model:
         }
         if binding.id is None or binding.id.implicit:  # the latter may be ordinary data
             return kept
-        if binding.own_id(fields) not in (None, id):
-            warn_application(
-                f"the values of {binding.id.attribute!r} are replaced by the documents' ids, "
-                "because it is the id field of the model. To keep them, pass its column as id_field"
+        if (own := binding.own_id(fields)) not in (None, id):
+            raise InputError(
+                f"{binding.id.attribute!r} is the id field of the model, and must be the "
+                f"document's id, got {own!r:.80}. Pass its column as id_field"
             )
         return {name: value for name, value in kept.items() if name not in binding.id.aliases}
 

@@ -12,16 +12,11 @@ from velocity.py.tools.formats.errors import InputError
 from velocity.py.tools.formats.spelling import option
 from velocity.py.tools.transfer.destination import Destination
 from velocity.py.tools.transfer.generated_ids import IdGenerator
+from velocity.py.tools.transfer.scratch import SeenIds
 from velocity.py.tools.transfer.settings import Settings
 from velocity.py.tools.transfer.spool import Spool
-from velocity.py.tools.transfer.storing import operations, stamps
-from velocity.py.tools.transfer.summary import (
-    ERRORS_SHOWN,
-    OWN,
-    InputDocument,
-    InputPosition,
-    Summary,
-)
+from velocity.py.tools.transfer.storing import Keys, existing_keys, operations
+from velocity.py.tools.transfer.summary import ERRORS_SHOWN, InputDocument, InputPosition, Summary
 from velocity.py.tools.transfer.target import Define, Target
 
 
@@ -29,7 +24,7 @@ class Validation(Destination):
     """Passes the valid documents to a spool.
 
     The scratch database has the target's schemas and indexes. Documents are written to it only if
-    these may reject them, or if their ids matter, as for the counts of a dry run.
+    these may reject them.
 
     Attributes:
         definitions: The collections to create before the documents are stored.
@@ -45,7 +40,7 @@ class Validation(Destination):
         ids: IdGenerator | None,
         spool: Spool,
     ) -> None:
-        super().__init__(settings, target, scratch, summary, ids)
+        super().__init__(settings, target, scratch, summary, ids, SeenIds(scratch))
         self._spool = spool
         self._originals: dict[str, Collection | None] = {}
         self.definitions: list[tuple[str, Define]] = []
@@ -84,6 +79,15 @@ class Validation(Destination):
                 f"Fix the input, or use {option('on_error', 'skip')}"
             )
 
+    def replaces_all(self, name: str) -> bool:
+        """Return whether the valid documents replace every document of a collection."""
+        original, replaced = self._target.find(name), self.summary.replaced
+        if original is None or self._settings.insert_only:
+            return False
+        if not self._settings.dry_run:
+            replaced = sum(len(existing_keys({name: original}, batch)) for batch in self._spool)
+        return replaced >= original._estimated_count()
+
     def _copy_definition(self, name: str) -> None:
         if name in self._originals:
             return
@@ -111,23 +115,25 @@ class Validation(Destination):
         self._copy_definition(name)
         return self._db.collection(name) if name in self._db else None
 
-    def _existing(
-        self, handles: Mapping[str, Collection], batch: list[InputDocument]
-    ) -> dict[tuple[str, str], int]:
+    def _existing(self, handles: Mapping[str, Collection], batch: list[InputDocument]) -> Keys:
+        """Return the keys that the target has, if they matter before the real write."""
+        if not (self._settings.dry_run or self._settings.insert_only):
+            return set()
         originals = {name: each for name in handles if (each := self._originals[name]) is not None}
-        return dict.fromkeys(stamps(originals, batch), 0) | dict.fromkeys(
-            stamps(handles, batch), OWN
-        )
+        return existing_keys(originals, batch)
 
     def _apply(self, handles: Mapping[str, Collection], batch: list[InputDocument]) -> None:
         # A compound index rejects a document with two lists.
         indexes = [(name, index) for name, each in handles.items() for index in each.indexes]
         is_kept = any(index.unique or len(index.fields) > 1 for _, index in indexes)
         is_kept |= any(each.schema is not None for each in handles.values())
-        if is_kept or self._settings.dry_run or self._settings.insert_only:
-            self._apply_among_rivals(handles, batch, [each for each in indexes if each[1].unique])
+        existing = self._existing(handles, batch)
+        if is_kept:
+            unique = [each for each in indexes if each[1].unique]
+            self._apply_among_rivals(handles, batch, existing, unique)
         else:
             validate_ops(self._db._backend, *operations(handles, batch))
+            self.summary.count(len(batch), len(existing), self._settings.insert_only)
         if not self._settings.dry_run:
             self._spool.add(batch)
 
@@ -135,11 +141,10 @@ class Validation(Destination):
         self,
         handles: Mapping[str, Collection],
         batch: list[InputDocument],
+        existing: Keys,
         unique: list[tuple[str, IndexInfo]],
     ) -> None:
         """Apply a batch while the target's documents that share its unique keys are present."""
-        is_counted = self._settings.dry_run or self._settings.insert_only
-        existing = self._existing(handles, batch) if is_counted else {}
         rivals = {}
         for name, index in unique:
             if (original := self._originals[name]) is not None:

@@ -122,8 +122,5 @@ class _Target:
     def skipped(self, error: str) -> None:
         print_notice(f"velocity import: {error}")
 
-    def warn(self, note: str) -> None:
-        """The command prints all notes."""
-
     def stopped(self, error: BaseException, hint: str) -> None:
         print_notice(f"velocity import: stopped {hint}")

@@ -9,7 +9,6 @@ import pyarrow
 
 from velocity._core.engine import CollectionBase, encode_field
 from velocity._core.errors import SchemaError
-from velocity._core.usage import warn_application
 from velocity.py.tools.formats.arrow.reader import documents, slices
 from velocity.py.tools.formats.arrow.values import Convert, Converters
 from velocity.py.tools.formats.conversion import non_native_value
@@ -44,12 +43,12 @@ class ConvertedStream:
             raise _unreadable(error) from None
         self._declined = declined
         self._error: BaseException | None = None
-        converters = Converters(ReadOptions(), Notes([]))
-        converts = converters.of_schema(self._source.schema)
+        try:
+            converts = Converters(ReadOptions(), Notes([])).of_schema(self._source.schema)
+        except InputError as error:
+            raise SchemaError(f"collection {target.name!r}: {error}") from None
         self._names = list(converts)
         self._converts = {self._names[at]: converts[self._names[at]] for at in declined}
-        for note in converters.extension_notes:
-            warn_application(note)
 
     def store(self, put: Put) -> int:
         """Pass the stream to the core, and return the number of rows. Raises SchemaError."""

@@ -28,17 +28,12 @@ def nanoseconds_note(path: str) -> str:
 
 
 class Converters:
-    """Builds the converters of a table's columns.
-
-    Attributes:
-        extension_notes: The notes on columns whose values lose the meaning that their type gave.
-    """
+    """Builds the converters of a table's columns."""
 
     def __init__(self, options: ReadOptions, notes: Notes) -> None:
         import pyarrow
 
         self.notes = notes
-        self.extension_notes: list[str] = []
         self._pyarrow, self._types = pyarrow, pyarrow.types
         self._type_of = options._replace(guess=True).type_of  # only what --types specifies
         self._intervals: Iterator[bool] = iter(())
@@ -58,12 +53,14 @@ class Converters:
         if not name or name in _NATIVE_EXTENSIONS:
             return self._of_type(kind, path)
         storage = getattr(kind, "storage_type", kind)
-        note = (
-            f"column {path!r} has an extension type, such as a pandas period, and is imported as "
-            f"its underlying {'integers' if self._types.is_integer(storage) else 'values'}"
-        )
-        self.notes.add(note)
-        self.extension_notes.append(note)
+        problem = f"column {path!r} has an extension type"
+        if not self._types.is_integer(storage):
+            self.notes.add(f"{problem}, and is imported as its underlying values")
+        elif self._type_of(path) != "int":
+            raise InputError(
+                f"{problem}, such as a pandas period, whose integers would lose their meaning. "
+                "Convert it to strings or timestamps first"
+            )
         convert = self._of_type(storage, path)
         return lambda array: convert(getattr(array, "storage", array))
 

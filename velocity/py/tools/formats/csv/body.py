@@ -28,9 +28,6 @@ _SHORT = (
     "whether the file is truncated, or use {} if it ends with remarks"
 )
 _SPANNING = "a quoted cell spans lines that could each be a row"
-_QUOTED_EMPTY = (
-    'empty cells in quotes ("") are imported as null. Use {} to keep them as empty strings'
-)
 
 
 class Failure(NamedTuple):
@@ -79,12 +76,8 @@ class Body:
         self._repeated = repeated_headers("line")
         self._kept = Occurrences("line", "the row equals the header, and is imported as data")
         self._empty = empty_rows("line")
-        is_noted = self._keeps_empty
         try:
             while piece := tokenizer.piece():
-                if not is_noted and notes is not None and self._has_quoted_empty(piece):
-                    is_noted = True
-                    notes.append(_QUOTED_EMPTY.format(option("no_guess", True)))
                 block = self._regular(piece, tokenizer.line + 1, totals_line)
                 if block:
                     tokenizer.line += len(block.lines)

@@ -121,12 +121,14 @@ def detect(sample: str, options: ReadOptions, notes: list[str]) -> Dialect:
 
 def separates(sample: str) -> bool:
     """Return whether the text looks like a delimited table."""
-    return any(_widths(sample, Dialect(each))[0] > 1 for each in _SEPARATORS)
+    return any(_widths(_complete_lines(sample), Dialect(each))[0] > 1 for each in _SEPARATORS)
 
 
 def _separator(sample: str, dialect: Dialect) -> str:
-    """Detect the delimiter: the one that gives the most rows the same number of cells."""
-    possible = (each for each in _SEPARATORS if each != dialect.quote)
+    """Detect the delimiter: that of the header which gives the most rows the same width."""
+    sample = _complete_lines(sample)
+    bare = _without_quoted_cells(sample, dialect.quote)
+    possible = _of_header(bare, [each for each in _SEPARATORS if each != dialect.quote])
     fits = {each: _widths(sample, dialect._replace(separator=each)) for each in possible}
     shares = {each: share for each, (width, share) in fits.items() if width > 1}
     likely = [each for each, share in shares.items() if share == max(shares.values())]
@@ -138,8 +140,36 @@ def _separator(sample: str, dialect: Dialect) -> str:
             f"the columns may be separated by spaces. If so, use {option('separator', ' ')}. If "
             f"the file has one column, use {option('separator', ',')}"
         )
-    first = sample.lstrip().partition("\n")[0]  # most rows may lack their last cells
-    return likely[0] if likely else max(fits, key=first.count)
+    first = bare.lstrip().partition("\n")[0]  # most rows may lack their last cells
+    return likely[0] if likely else max(fits, key=first.count, default=dialect.separator)
+
+
+def _complete_lines(sample: str) -> str:
+    lines, end, _ = sample.rpartition("\n")
+    return lines + end if lines and len(sample) >= SAMPLE else sample
+
+
+def _without_quoted_cells(sample: str, quote: str) -> str:
+    """Replace each cell in quotes by one letter, whichever delimiters surround it."""
+    if not quote:
+        return sample
+    q, ends = re.escape(quote), re.escape("".join(_SEPARATORS)) + r"\r\n"
+    return re.sub(f"(?<![^{ends} ]){q}(?:[^{q}]|{q}{q})*+{q}(?![^{ends}])", "x", sample)
+
+
+def _of_header(sample: str, separators: list[str]) -> list[str]:
+    """Return the delimiters that may occur in the header, above which there may be titles.
+
+    A character that first occurs in a row of another delimiter's table is part of a cell.
+    """
+    lines = [line for line in re.split("[\r\n]", sample) if line.strip()]
+    rows = {each: {at for at, line in enumerate(lines) if each in line} for each in separators}
+    tables = [found for found in rows.values() if 2 * len(found) > len(lines)]
+    return [
+        each
+        for each, found in rows.items()
+        if found and not any(min(table) < min(found) and min(found) in table for table in tables)
+    ]
 
 
 def _is_aligned(sample: str) -> bool:
@@ -150,8 +180,6 @@ def _is_aligned(sample: str) -> bool:
 
 def _widths(sample: str, dialect: Dialect) -> tuple[int, float]:
     """Return the most common number of cells per row, and the fraction of rows that have it."""
-    if len(sample) >= SAMPLE:
-        sample = sample.rpartition("\n")[0] or sample
     rows = dialect.reader(io.StringIO(sample, newline=""), strict=False)
     widths = Counter(len(cells) for cells in rows if any(map(str.strip, cells)))
     if not widths:

@@ -55,7 +55,7 @@ class Decision(NamedTuple):
     mark: str = "."
     order: str | None = None
     plain: bool = False  # the cells are numbers that int() or float() accept as they are
-    padded: Example | None = None  # a number that loses trailing zeros
+    padded: Example | None = None  # a number that loses trailing zeros, unlike others
     format: str | None = None
 
 
@@ -358,14 +358,15 @@ class Column:
         )
         plain = self._is_plain() and not self.kinds() & {thousands, "special"}
         notes = [] if decimal else self._notation_notes(mark, thousands, usual.separator)
+        padded = self._first(
+            lambda shape: shape.padded and shape.decimals > 1 and shape.kind != thousands
+        )
         return Decision(
             "int" if is_whole else "float",
             [*notes, *self._doubts()],
             mark,
             plain=plain and (is_whole or "long" not in self.kinds()),
-            padded=self._first(
-                lambda shape: shape.padded and shape.decimals > 1 and shape.kind != thousands
-            ),
+            padded=padded if self.is_irregular() else None,
         )
 
     def _unsafe_numbers(self, decimal: str | None, separator: str) -> Decision | None:
@@ -518,7 +519,7 @@ def decide_all(
 def padding_notes(
     names: Sequence[str], decisions: Sequence[Decision], native_types: bool
 ) -> list[str]:
-    """Return one note for all columns whose numbers lose trailing zeros."""
+    """Return one note for all columns that lose trailing zeros and may hold versions."""
     padded = {name: each.padded for name, each in zip(names, decisions) if each.padded}
     if not padded:
         return []

@@ -68,6 +68,7 @@ class Delimited:
     """The rows of a file as documents.
 
     Attributes:
+        names: The names of the columns.
         dated: The columns to which --date-format applies.
     """
 
@@ -94,6 +95,7 @@ class Delimited:
         separator = options.separator or declared or exported
         self._dialect = detect(self._sample(), self._layout._replace(separator=separator), notes)
         self._header = find_header(self._first_rows(), self._layout, "line", notes)
+        self.names = self._header.names
         self._check_types()
         size = os.fstat(file.fileno()).st_size
         self._keeps_empty = not options.guess or self._is_quoted_as_export()

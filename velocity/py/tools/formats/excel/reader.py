@@ -127,23 +127,22 @@ class _Values:
         self._format = cache(lambda style: NumberFormat(formats.get(style, 0), book.starts_in_1904))
 
     def value(self, cell: Cell, row: int, column: int) -> Any:
+        """Return the value of a cell, or the InputError that makes its row invalid."""
         kind, text, style = cell
         if text is None:
-            self._notes.add(
-                f"formulas without a calculated value, as in {cell_name(row, column)}, are "
-                "imported as null. To calculate them, open the file in a spreadsheet program and "
-                "save it",
-                "formulas",
+            return InputError(
+                f"the formula in {cell_name(row, column)} has no calculated value. Open the file "
+                f"in a spreadsheet program and save it, or omit the cell with {option('range')}"
             )
-        elif kind == "n":
+        if kind == "n":
             return self._number(text, self._format(style), row, column)
-        elif kind == "b":
+        if kind == "b":
             return text.strip().lower() in ("1", "true")
-        elif kind == "d":
+        if kind == "d":
             from openpyxl.utils.datetime import from_ISO8601
 
             return self._format(style).shown(from_ISO8601(text))
-        elif kind == "e":
+        if kind == "e":
             self._notes.add(
                 f"the error value {text!r:.20}, as in {cell_name(row, column)}, is a string "
                 f"unless you pass {option('null', [text[:20]])}",

@@ -89,7 +89,7 @@ def _without_footer(rows: Iterator[_Row], count: int, notes: list[str]) -> Itera
 
 
 def _texts(cells: Sequence[Any]) -> list[str]:
-    return ["" if cell is None else str(cell) for cell in cells]
+    return ["" if isinstance(cell, InputError | None) else str(cell) for cell in cells]
 
 
 def _body(
@@ -107,6 +107,8 @@ def _body(
         if number <= header.last_line:
             continue
         try:
+            if InputError in map(type, cells):
+                raise next(cell for cell in cells if type(cell) is InputError)
             if filled(cells[width:]):
                 if options.header or not names.isdisjoint(_beyond(width, cells)):
                     raise too_many_cells(len(cells), width)

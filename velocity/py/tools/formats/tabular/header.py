@@ -101,7 +101,7 @@ def find_header(rows: list[Row], options: ReadOptions, unit: str, notes: list[st
     if not options.header_row:
         at = _header_index(rows, options, unit)
         _check_names(rows[at], rows[at + 1 :], options, unit)
-        notes += _header_notes(rows, at, options, unit)
+        notes += _header_notes(rows, at, unit)
         rows = rows[at:]
     names = _names(rows[0].cells)
     spare = min(len(rows[0].cells) - len(names), _SPARE_MAX)
@@ -114,8 +114,8 @@ def find_header(rows: list[Row], options: ReadOptions, unit: str, notes: list[st
     return header._replace(last_line=rows[1].line)
 
 
-def _header_notes(rows: list[Row], at: int, options: ReadOptions, unit: str) -> list[str]:
-    """Report the choice of the header, unless it is the first row and evidently has names."""
+def _header_notes(rows: list[Row], at: int, unit: str) -> list[str]:
+    """Report the choice of the header, unless it is the first row and not like a comment."""
     row = rows[at]
     choice = f"{unit} {row.line} is used as the header ({quoted(row.cells)})"
     if at:
@@ -127,12 +127,7 @@ def _header_notes(rows: list[Row], at: int, options: ReadOptions, unit: str) -> 
     first = row.cells[0][:200].strip()
     if _COMMENT.match(first) and len(first) > 1:
         return [f"{choice}. If it is a comment, use {option('header_row')}"]
-    if any(map(options.is_id, row.cells)) or _names_typed_column(row, rows[1:]):
-        return []
-    return [
-        f"{choice}. If it is data, use {option('header')}. If it is a title, use "
-        f"{option('header_row')}"
-    ]
+    return []
 
 
 def _names_typed_column(row: Row, below: list[Row]) -> bool:
