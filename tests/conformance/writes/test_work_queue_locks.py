@@ -32,7 +32,7 @@ def test_a_block_raises_if_its_lease_was_lost(scratch):
 
     def lose(lock):
         lock.release()
-        lock.acquire(renew=False)
+        lock.acquire(DEADLINE, renew=False)
         lock.extend(0.001)
         assert (rival := db.lock("a")).acquire(DEADLINE) and rival.release()
 
@@ -52,7 +52,7 @@ def test_a_block_raises_with_asyncio(scratch):
             with pytest.raises(velocity.ConflictError, match="lock 'a'"):
                 async with db.lock("a") as lock:
                     await lock.release()
-                    await lock.acquire(renew=False)
+                    await lock.acquire(DEADLINE, renew=False)
                     await lock.extend(0.001)
                     assert await (rival := db.lock("a")).acquire(DEADLINE)
             assert await rival.release()
