@@ -35,6 +35,8 @@ Database errors are subclasses of velocity.VelocityError. Some programming error
 exceptions instead, such as TypeError for an argument of the wrong type.
 """
 
+import atexit as _atexit
+import sys as _sys
 from typing import TYPE_CHECKING, Any
 
 try:
@@ -305,6 +307,14 @@ def _build_frame(documents: list[Document]) -> Any:
 set_operator_compiler(_compile_operator)
 set_frame_builder(_build_frame)
 del set_frame_builder, set_operator_compiler
+
+
+@_atexit.register  # already now, so that it runs after the application's exit handlers
+def _close_all() -> None:
+    if "velocity.py.runtime.shutdown" in _sys.modules:  # otherwise nothing is open
+        from velocity.py.runtime.shutdown import close_all
+
+        close_all()
 
 
 def __dir__() -> list[str]:

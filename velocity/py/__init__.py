@@ -7,12 +7,15 @@ functions, and the pickles of storage backends name classes. This module resolve
 because Python runs it before it looks for any of them.
 """
 
+import os
 import sys
 from functools import partial
 from importlib import import_module
 from importlib.machinery import ModuleSpec
 from types import ModuleType
 from typing import Any
+
+from velocity.py.runtime.first_imports import UninterruptedImporter, abandon_imports
 
 # The current module of each former path. Both begin below this package.
 _MOVED = {
@@ -52,3 +55,5 @@ class _FormerModules:
 
 
 sys.meta_path.append(_FormerModules())
+sys.meta_path.insert(0, UninterruptedImporter())
+os.register_at_fork(after_in_child=abandon_imports)

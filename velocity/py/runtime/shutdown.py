@@ -4,7 +4,6 @@ Threads that wait in `watch` stop only if an exception ends the main thread. A l
 distinguish `sys.exit()` from a normal end, after which other threads must keep running.
 """
 
-import atexit
 import errno
 import functools
 import os
@@ -71,8 +70,8 @@ def is_exiting_daemon() -> bool:
     return bool(_released_by) and os.getpid() in _released_by and threading.current_thread().daemon
 
 
-@atexit.register
-def _close_all() -> None:
+def close_all() -> None:
+    """The exit handler, which `import velocity` registers."""
     end_daemons_quietly()  # only daemon threads are left
     with ExitStack() as closing:  # a failure does not prevent the others from closing
         for engine, thread in list(_open_engines.items()):

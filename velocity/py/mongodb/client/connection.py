@@ -158,7 +158,8 @@ class Connection:
             self.check_open()
             if self._driver is None:
                 self._driver = Driver(self._url, self.timeout, self._commands)
-                weakref.finalize(self, self._driver.close_later)
+                closing = weakref.finalize(self, self._driver.close_later)
+                closing.atexit = False  # the program's exit handlers may still use the database
             return self._driver
 
     @property
