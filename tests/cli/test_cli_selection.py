@@ -130,11 +130,11 @@ def test_a_forgotten_collection_is_named(tmp_path, capfd):
 
 
 @pytest.mark.parametrize(
-    ("arguments", "warns"), [('{"n":1}', True), ('{"n":1} --sort _id', False), ("{}", False)]
+    ("arguments", "fails"), [('{"n":1}', True), ('{"n":1} --sort _id', False), ("{}", False)]
 )
-def test_an_offset_without_a_stable_order_warns(tmp_path, capfd, arguments, warns):
+def test_an_offset_with_a_filter_requires_a_sort(tmp_path, capfd, arguments, fails):
     with velocity.open(tmp_path) as db:
         db.create_collection("c").put_many({"a": {"n": 1}, "b": {"n": 1}})
-    assert main(["find", "-d", str(tmp_path), "-c", "c", "--offset", "1", *arguments.split()]) == 0
+    code = main(["find", "-d", str(tmp_path), "-c", "c", "--offset", "1", *arguments.split()])
     out, err = capfd.readouterr()
-    assert out.count("\n") == 1 and ("no stable order" in err) == warns
+    assert (code != 0, out.count("\n"), "requires a sort" in err) == (fails, not fails, fails)

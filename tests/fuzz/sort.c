@@ -38,7 +38,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     uint64_t wanted = shape >> 6 ? shape >> 6 : GIVEN, taken = 0;
     vel_sort s;
     vel_error error;
-    sort_open(&s, names, wanted, 1, UINT64_MAX);
+    sort_open(&s, names, wanted);
     for (uint32_t i = 0; i <= (shape & 3u) % 3; i++) {
         char text[PATH_TEXT];
         size_t text_size = input_path(&in, text);

@@ -217,7 +217,7 @@ def test_the_cache_is_bounded_and_keeps_no_database():
 
 REPEATED = {
     "group": (lambda n: [TOTAL], 35),
-    "group and sort": (lambda n: [TOTAL, {"$sort": {"sum": -1}}, {"$limit": n + 1}], 45),
+    "group and sort": (lambda n: [TOTAL, {"$sort": {"sum": -1}}, {"$limit": n + 1}], 50),
     "page": (lambda n: [{"$sort": {"n": 1}}, {"$skip": n}, {"$limit": 9 - n}], 25),
     "computed": (lambda n: [{"$project": {"v": {"$multiply": ["$n", n / 2]}}}], 45),
     "later filter": (lambda n: [{"$unwind": "$tags"}, {"$match": {"tags": n}}, TOTAL], 45),

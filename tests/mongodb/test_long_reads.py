@@ -120,7 +120,7 @@ def test_resumed_cursors_equal_the_embedded_engine(cluster, db, indexes):
                 "filter": random.choice(filters),
                 "sort": sort,
                 "limit": limit,
-                "offset": offset,
+                "offset": offset if sort else 0,
             }
             found = interrupted(cluster, theirs.cursor(**case, batch_size=20), 20)
             keys = [

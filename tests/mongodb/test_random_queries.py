@@ -114,7 +114,7 @@ def test_results_equal_those_of_the_embedded_engine(db, indexes, native_types):
             others = make.choice([check_sort, check_sort, check_group, check_distinct])
             for check in (check_filter, others):
                 try:
-                    check(ours, theirs, make, tally)
+                    unchecked(check, ours, theirs, make, tally)  # with any operands
                 except (AssertionError, velocity.StorageError) as error:
                     differences.append(str(error)[:400])
     assert not differences, "\n".join([*differences[:20], f"{len(differences)} in all"])

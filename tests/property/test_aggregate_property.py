@@ -197,7 +197,8 @@ def test_pipelines_agree_with_the_naive_evaluator(db, contents, others, pipeline
     first = {"$sort": {"_id": 1}}  # otherwise the order is unspecified
     stored = fill(db["c"], contents)
     joined = fill(db["other"], others)
-    pipeline = [first, *pipeline]
+    steps = ([stage, first] if "$group" in stage else [stage] for stage in pipeline)
+    pipeline = [first, *(stage for step in steps for stage in step)]
     expected = naive.run(pipeline, stored, {"other": joined})
     found = db["c"].aggregate(pipeline)
     assert close(canonical(found), canonical(expected))

@@ -52,10 +52,13 @@ def filters(chance):
     return [
         dict,
         lambda: {"_id": id(), "few": few()},
-        lambda: {"_id": {"$in": [*some(id), 7, ""]}},
+        lambda: {"_id": {"$in": [*some(id), "7", ""]}},
         lambda: {"_id": {"$in": some(id), "$ne": id()}, "few": {"$ne": few()}},
         lambda: {"_id": {"$gt": id()}},
-        lambda: {"_id": {"$gte": id(), "$lte": chance.choice([id(), id(), 1])}, "n": {"$lt": n()}},
+        lambda: {
+            "_id": {"$gte": id(), "$lte": chance.choice([id(), id(), "1"])},
+            "n": {"$lt": n()},
+        },
         lambda: {"_id": {"$regex": "^" + id()[:4]}},
         lambda: {"_id": {"$nin": some(id)}, "n": n()},
         lambda: {"$or": [{"_id": id()}, {"n": n()}, {"_id": {"$lt": "a\0" + str(few())}}]},
@@ -95,6 +98,7 @@ def ordered(documents, sort):
 
 
 def check(c, stored, filter, sort, limit, offset):
+    offset = offset if sort or not filter else 0
     case = filter, sort, limit, offset
     expected = [each for each in stored if matches(each, filter)]
     ids = {each["_id"] for each in expected}
@@ -103,8 +107,8 @@ def check(c, stored, filter, sort, limit, offset):
         [each.id for each in read(filter, sort=sort, limit=limit, offset=offset)]
         for read in (c.find, c.find, c.cursor, c.cursor)
     ]
-    if sort not in (None, "n"):  # the order is total
-        page = [each["_id"] for each in ordered(expected, sort)][offset:][:limit]
+    if sort is not None:
+        page = [each["_id"] for each in ordered(ordered(expected, "_id"), sort)][offset:][:limit]
         assert pages == [page] * 4, case
     for page in pages:
         assert len(page) == len(ids.intersection(page)) == len(expected[offset:][:limit]), case

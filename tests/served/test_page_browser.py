@@ -242,7 +242,7 @@ def test_native_values_are_shown_exactly_and_can_be_filtered(browser):
         types = browser.ask("[...document.querySelectorAll('.grid td')].map((td) => td.title)")
         assert types == ["decimal", "date", "naive datetime", "object"]
         browser.open(data(page.url, "orders", filter="{net: 19.99}"))
-        browser.until_text("#documents", "holds a decimal, but is compared with a float")
+        browser.until_text("#documents", "must be a Decimal, got a float")
 
 
 @pytest.mark.slow

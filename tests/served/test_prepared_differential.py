@@ -120,7 +120,7 @@ class Comparison:
         if verb == "count":
             assert self.call(verb, filter) == len(matches)
         elif verb == "find":
-            offset = self.rng.choice([0, 0, 3])
+            offset = self.rng.choice([0, 0, 3]) if sort or not filter else 0
             found = self.call(verb, filter, sort, limit, offset, fields)
             self.check(found, matches, sort, offset, limit or len(matches))
             assert found.has_more == (limit is not None and offset + limit < len(matches))

@@ -89,13 +89,14 @@ def test_pages_continue_the_order_of_the_first(served):
     served.db["jobs"].create_index("tries")
     served.db["jobs"].put_many((f"x{n}", {"tries": 1}) for n in range(500))
     jobs = served.client["jobs"]
-    pages = [served.in_python(jobs.find, {"tries": 0}, limit=20)]
+    pages = [served.in_python(jobs.find, {"tries": 0}, sort="tries", limit=20)]
     pages += [
-        served.in_core(jobs.find, {"tries": 0}, limit=20, offset=offset) for offset in (20, 40)
+        served.in_core(jobs.find, {"tries": 0}, sort="tries", limit=20, offset=offset)
+        for offset in (20, 40)
     ]
-    assert [id for page in pages for id in ids(page)] == ids(served.db["jobs"].find({"tries": 0}))
+    assert [id for page in pages for id in ids(page)] == sorted(ids(jobs.find({"tries": 0})))
     assert [(page.has_more, page.total) for page in pages] == [(True, 50), (True, 50), (False, 50)]
-    assert jobs.find({"tries": 0}, limit=20, offset=60).total == 50
+    assert jobs.find({"tries": 0}, sort="tries", limit=20, offset=60).total == 50
 
 
 @pytest.mark.parametrize(

@@ -147,6 +147,9 @@ class RandomQueries:
         if 0.15 < kind < 0.17:
             return "$expr", {"$gt": ["$a", "$b"]}
         path = self.choice(PATHS if kind < 0.6 else ["a", "a", "b", "a.a", "a.b"])
+        if path == "_id":  # its operands must be strings
+            text = self.choice(["", "a", "d1", "é"])
+            return path, self.choice([text, self.pattern(), {"$gt": text}, {"$nin": [text]}])
         return path, self.item() if kind < 0.3 else self.operators(depth)
 
     def sort(self) -> list:

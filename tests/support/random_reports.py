@@ -191,14 +191,16 @@ class RandomReports(random.Random):
         self.paths = {path: kind for kind, names in paths.items() for path in names.split()}
 
     def pipeline(self) -> list:
-        """The order of a query's matches and of its ties is undefined, so they are sorted by id."""
+        """The order of a query's matches is unspecified, so they are sorted."""
         self.restart()
-        head = [self._match(), {"$sort": self._sort()["$sort"] | {"_id": 1}}]
+        head = [self._match(), self._sort()]
         kinds = [self._set, self._group, self._group, self._unwind, self._lookup, self._other]
         stages = [*self.choice([[], [], head, [*head, {"$skip": 2}, {"$limit": 9}]])]
         stages.append(self.choice(kinds)())
         kinds += [self._match, self._sort, self._slice]
-        stages += [self.choice(kinds)() for _ in range(self.randrange(4))]
+        for _ in range(self.randrange(4)):
+            stage = self.choice(kinds)()
+            stages += [self._sort(), stage] if "$skip" in stage else [stage]
         if self.random() < 0.05:
             stages.append({"$facet": {"a": [self._sort(), self._slice()], "_v": [self._group()]}})
         return stages

@@ -7,6 +7,21 @@ from velocity._core.errors import SchemaError
 from velocity._core.foreign import Default, plain
 
 
+class AnyTies(tuple[tuple[str, int], ...]):
+    """The sort of a claim, which does not end with the id.
+
+    An index does not have its equal keys in id order, so each claim would read all of them.
+
+    Attributes:
+        given: The caller's form of the sort, by which plans are cached.
+    """
+
+    given: Any
+
+    def __repr__(self) -> str:
+        return repr(self.given)
+
+
 def as_object(
     what: str, fields: Any, default: Default | None = None, native_types: bool = False
 ) -> Mapping[Any, Any]:

@@ -506,9 +506,14 @@ class QueryResult(list[Document]):
     def _set_staleness(self, seconds: float) -> None: ...
     def _repr_html_(self) -> str: ...
 
-def doubtful_operands(filter: Any) -> set[tuple[str, str]] | None:
-    """Return the paths that a filter compares with times or inexact floats, each with the kind of
-    its operand: "aware", "naive" or "inexact"."""
+def needs_review(handle: Any, query: Any) -> bool:
+    """Make the checks that need only a filter or a pipeline. Return whether others remain."""
+
+def doubtful_operands(filter: Any, native_types: bool) -> set[tuple[str, str]] | None:
+    """Return the paths and kinds of a filter's operands for py/api/checks/operand_checks.py.
+
+    Raises QueryError if an operand of `_id` is not a string.
+    """
 
 COUNTING: str  # replaces the sort in the shape of a count
 MERGED_MAX: int  # maximum ranges of an index that are merged
@@ -578,6 +583,8 @@ class IndexWalk:
     ) -> None: ...
     @property
     def is_between_ties(self) -> bool: ...
+    @property
+    def is_sorted(self) -> bool: ...
     def step(self) -> list[Document] | None:
         """Return the matches among the next entries, or None at the end. Raises IndexGone."""
     def has_visited(self, document: Document) -> bool: ...
@@ -822,8 +829,9 @@ def checked_pair[T](collection: str, pair: T) -> T:
 def check_pairs(collection: str, pairs: Iterable[object]) -> None:
     """Check a list of such items."""
 
-def checked_operation[T](operation: T) -> T:
-    """Check a BatchOperation or a comparison, and return it."""
+def checked_operation[T](operation: T, with_checked_filter: Callable[[T], T]) -> T:
+    """Check a BatchOperation or a comparison. Return it, or if its filter has doubtful operands,
+    the result of the function."""
 
 def as_parts[T](collection: str, fields: object, found: T) -> T:
     """Return a query's document or result. If `fields` has projected it, mark it as partial."""

@@ -9,10 +9,10 @@ import os
 import warnings
 from _contextvars import ContextVar  # threading has imported it, unlike contextvars
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, SupportsIndex
 
-from velocity._core.arguments import has_id_order, is_absent
-from velocity._core.errors import SchemaError, UsageWarning, VelocityError
+from velocity._core.arguments import is_absent
+from velocity._core.errors import QueryError, SchemaError, UsageWarning, VelocityError
 
 _LIBRARY_FILES = (os.path.dirname(os.path.dirname(__file__)) + os.sep, contextlib.__file__)
 
@@ -62,18 +62,16 @@ def misplaced_arguments() -> TypeError:
     )
 
 
-def check_page(filter: Any, sort: Any, limit: Any, offset: Any) -> None:
-    """Warn about pymongo's `limit=0`, and about an offset into an order that can change."""
-    if type(limit) is int and limit == 0:
-        _warn(
-            "limit=0 returns no documents. Use limit=None to return all of them, or count(filter) "
-            "for their number"
-        )
-    if is_absent(sort) and offset and not has_id_order(filter, sort):
-        _warn(
-            "the matches of a filter have no stable order, so pages with an offset can repeat and "
-            "skip documents. Pass a sort, such as sort='_id'"
-        )
+def check_offset(filter: Any, sort: Any, offset: Any) -> None:
+    """Reject a positive offset into the matches of a filter, unless they are sorted."""
+    if is_absent(sort) and isinstance(filter, Mapping) and filter:
+        if isinstance(offset, SupportsIndex) and offset.__index__() > 0:
+            reject(
+                QueryError(
+                    "an offset with a filter requires a sort, or its pages can repeat and omit "
+                    "documents. Sort every page, for example by '_id'"
+                )
+            )
 
 
 def check_ids(method: str, ids: Any) -> None:

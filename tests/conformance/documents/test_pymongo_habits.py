@@ -1,6 +1,5 @@
 """A call with PyMongo's usual arguments works, or raises before it has any effect."""
 
-import warnings
 from contextlib import nullcontext
 from dataclasses import dataclass
 from functools import partial
@@ -9,7 +8,7 @@ from typing import Any, NamedTuple
 import pytest
 
 from support.waiting import run_async
-from velocity import Query, UsageWarning, VelocityError
+from velocity import Query, QueryError, VelocityError
 
 
 @dataclass
@@ -36,18 +35,13 @@ each_way = pytest.mark.parametrize("way", ["collection", *MODELS, "database", IN
 
 
 class Habit(NamedTuple):
-    """A call, and a part of its warning. Without that it raises, unless it `works`."""
+    """A call that raises, with a `remedy` if it has one, unless it `works`."""
 
     method: str
     args: tuple[Any, ...]
     kwargs: dict[str, Any]
-    warning: str | None = None
     works: bool = False
     remedy: str | None = None
-
-
-def warns(warning, method, *args, **kwargs):
-    return Habit(method, args, kwargs, warning)
 
 
 def raises(method, *args, **kwargs):
@@ -112,10 +106,10 @@ HABITS = [
         habit
         for method in ("find", "cursor")
         for habit in (
-            warns("limit=None", method, SEVEN, limit=0),
+            works(method, SEVEN, limit=0),
             advises("limit=", method, SEVEN, None, 0, 10),
-            warns("stable order", method, SEVEN, limit=1, offset=1),
-            warns("stable order", method, filter=SEVEN, sort=[], offset=1, timeout=60),
+            advises("requires a sort", method, SEVEN, limit=1, offset=1),
+            advises("requires a sort", method, filter=SEVEN, sort=[], offset=1, timeout=60),
             raises(method, SEVEN, skip=1),
             raises(method, SEVEN, limit=-1),
             works(method, SEVEN, limit=1, offset=0),
@@ -154,8 +148,6 @@ def calls(owner, way, backend):
 
 
 def expectation(habit):
-    if habit.warning is not None:
-        return pytest.raises(UsageWarning, match=habit.warning)
     return nullcontext() if habit.works else pytest.raises(REJECTED, match=habit.remedy)
 
 
@@ -168,14 +160,6 @@ def db(scratch):
     db = scratch.open()
     db.create_collection("logins").put_many(DOCUMENTS)
     return db
-
-
-@pytest.fixture(autouse=True)
-def _warnings_are_errors():
-    with warnings.catch_warnings():
-        warnings.simplefilter("error", UsageWarning)
-        warnings.filterwarnings("ignore", "created collection")
-        yield
 
 
 @each_way
@@ -237,16 +221,16 @@ def test_the_habits_of_a_database_and_of_results_raise(db):
     assert db.list_collections() == ["logins"]
 
 
-def test_a_query_object_warns_about_its_offset(db, scratch):
+def test_the_offset_of_a_query_object_requires_a_sort(db, scratch):
     query = Query("logins", SEVEN, offset=1)
-    with pytest.raises(UsageWarning, match="stable order"):
+    with pytest.raises(QueryError, match="requires a sort"):
         db.query(query)
     db.close()
 
     async def main():
         async with scratch.open_async() as db:
             await db.create_collection("logins", if_not_exists=True)
-            with pytest.raises(UsageWarning, match="stable order"):
+            with pytest.raises(QueryError, match="requires a sort"):
                 await db.query(query)
 
     run_async(main())

@@ -8,7 +8,7 @@ import pytest
 
 from support.store import OWNERS
 from support.waiting import run_async
-from velocity import QueryError, UsageWarning
+from velocity import QueryError
 
 pytestmark = pytest.mark.needs(
     "native_types", "atomic", "queries_in_transactions", "all_permissions"
@@ -60,11 +60,11 @@ def test_a_transaction_queries_the_replacement(replace, scratch):
 
 
 @pytest.mark.needs("synchronous_api")
-def test_the_warning_is_about_the_replacement(replace, scratch):
+def test_the_error_is_about_the_replacement(replace, scratch):
     db = scratch.open()
     db.create_collection("c", native_types=True)
     replace(db)
-    with pytest.raises(UsageWarning, match="without a time zone"):
+    with pytest.raises(QueryError, match="without a time zone"):
         db.run_transaction(lambda tx: tx.find("c", AWARE))
 
 
@@ -81,7 +81,7 @@ def test_asyncio_forgets_the_findings_of_a_replaced_collection(in_transaction, s
             old = await db.create_collection("c", native_types=True)
             await old.put("a", AWARE)
             for _ in range(2):
-                with pytest.warns(UsageWarning, match="with a time zone"):
+                with pytest.raises(QueryError, match="with a time zone"):
                     await count(db)
             await old.put("a", {"due": "2026-03-01"})
             await old.migrate_types({"due": "date"})

@@ -151,5 +151,7 @@ def test_the_jobs_of_a_queue(db):
     queue.pause()  # which stores a hidden document
     assert ids_of(queue.jobs.find()) == ids_of(queue.jobs.cursor()) == ids
     assert queue.jobs.find_one().id == ids[0]
+    assert ids_of(queue.jobs.find(offset=9)) == ids[9:]
+    assert [row["_id"] for row in queue.jobs.aggregate([{"$skip": 9}])] == ids[9:]
     pytest.importorskip("numpy")
     assert queue.jobs.column("body").tolist() == ids

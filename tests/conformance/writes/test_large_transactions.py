@@ -72,6 +72,9 @@ class Model:
         return {path: self.condition(path) for path in paths} | branches
 
     def query(self):
+        unchecked(self._query)  # many random operands cannot match
+
+    def _query(self):
         rng, tx, filter = self.rng, self.tx, self.filter()
         try:
             compiled = Filter(filter, self.native_types)
@@ -83,7 +86,7 @@ class Model:
         sort = rng.choice([[], own, self.queries.sort()])
         documents = (fields | {"_id": id} for id, fields in self.state.items())
         keys = {each["token"]: sort_key(each, sort) for each in documents if compiled.matches(each)}
-        limit, offset = rng.choice([None, 0, 1, 3]), rng.choice([0, 0, 2])
+        limit, offset = rng.choice([None, 0, 1, 3]), rng.choice([0, 0, 2]) if sort else 0
         page = tx.find("c", filter, sort=sort or None, limit=limit, offset=offset)
         tokens, rest = [each["token"] for each in page], sorted(keys.values())[offset:]
         assert list(map(keys.get, tokens)) == rest[:limit], (filter, sort)

@@ -16,6 +16,7 @@ from support.threads import running
 from support.waiting import eventually
 from velocity import CorruptionError
 from velocity._core import engine
+from velocity._core.usage import unchecked
 
 COUNT = 12_000
 ALL = {"n": {"$gte": 0}}  # an empty filter would walk the ids
@@ -138,7 +139,7 @@ def test_memory_is_bounded_after_the_first_pages_stop_matching(tmp_path, text):
         assert [each.id for each in jobs.find({"text": text}, limit=3)] == order[300:303]
         if not os.environ.get("VELOCITY_SANITIZE"):  # a sanitizer keeps freed memory
             assert scan_memory.peak() - before < 90 << 20  # the matches have 130 MiB
-        assert [each.id for each in jobs.cursor({"text": text}, offset=5)] == order[305:]
+        assert [each.id for each in jobs.cursor({"text": text}, limit=3000)] == order[300:]
 
 
 @pytest.mark.parametrize("compacted", [False, True])
@@ -174,16 +175,17 @@ def test_corrupt_records_are_detected(tmp_path, db, compacted):
     "query", [{"kind": {"$lt": 4}}, {"kind": {"$lt": 4}, "text": {"$regex": "^(?!x)"}}]
 )
 def test_pages_do_not_overlap_whatever_happens_between_them(db, query):
+    """A server still accepts such offsets from older clients."""
     jobs, rng, seen = db["jobs"], random.Random(2), []
-    while page := jobs.find(query, offset=len(seen), limit=rng.choice([1, 30, 90])):
+    while page := unchecked(jobs.find, query, offset=len(seen), limit=rng.choice([1, 30, 90])):
         seen += [each.id for each in page]
         jobs.update(page[0].id, {"seen": True})
         jobs.get_many(f"j{n}" for n in rng.sample(range(0, COUNT, 100), 20))
         if len(seen) > 200 > len(seen) - len(page):
             db.compact()
     assert sorted(seen) == sorted(f"j{n}" for n in range(COUNT) if n % 100 < 4)
-    assert [each.id for each in jobs.find(query, offset=7)] == seen[7:]
-    assert [each.id for each in jobs.cursor(query, offset=7, limit=300)] == seen[7:307]
+    assert [each.id for each in unchecked(jobs.find, query, offset=7)] == seen[7:]
+    assert [each.id for each in unchecked(jobs.cursor, query, offset=7, limit=300)] == seen[7:307]
 
 
 def test_an_idle_cursor_holds_only_the_files_of_its_own_state(tmp_path, db):

@@ -155,7 +155,7 @@ def test_only_claims_the_first_match_if_it_has_the_given_values(jobs):
     """Otherwise nothing is changed, and no later document is claimed instead."""
     where = {**WAITING, "pool": {"$in": [0, 1, 2]}}
     claim = PreparedClaim(jobs, where, ORDER, {"state": "running"}, only={"pool": 1})
-    jobs.find_one(where, sort=ORDER)  # caches a plan if there is an index
+    assert claim.take(()) is False  # caches a plan if there is an index
     claimed = 0
     for n in sorted(range(60), key=lambda n: (-(n % 5), n)):
         taken = claim.take(())

@@ -68,7 +68,8 @@ def test_ranges_are_merged_to_sort_by_later_index_fields(jobs, query, sort, merg
     plan = jobs.explain(query, sort=sort, limit=10)
     assert (plan["plan"], plan["order"], plan["merged"]) == ("index", "index", merged)
     assert plan["covered"]
-    assert plan["keys_examined"] == plan["documents_examined"] == plan["returned"]
+    ties = 0 if "seq" in sort or "-seq" in sort else 6  # of the last document
+    assert plan["keys_examined"] == plan["documents_examined"] <= plan["returned"] + ties
     assert plan["returned"] == (0 if query["pool"] == {"$in": []} else 10)
     assert ("ranges merged" in plan["why"]) == (merged > 0)
 
@@ -366,7 +367,7 @@ def test_two_bounds_on_a_multikey_field_are_not_one_range(tagged):
     assert plan["covered"] and plan["returned"] == 4 and plan["keys_examined"] == 12
     assert tagged.count({"n": {"$gte": 5, "$lt": 9}}) == 4
     plan = tagged.explain({"n": {"$gte": 5}}, sort="n", limit=3)
-    assert (plan["order"], plan["returned"], plan["keys_examined"]) == ("index", 3, 7)
+    assert (plan["order"], plan["returned"], plan["keys_examined"]) == ("index", 3, 9)
     assert [d["n"] for d in tagged.find(sort="-n", limit=4)] == [299, 298, 297, 296]
 
 

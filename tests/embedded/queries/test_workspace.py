@@ -201,7 +201,7 @@ PAGES = {
     "in a tie": ("large", {}, ["same", "tie"], 20, LARGE - 50, None),
     "fields": ("large", {}, "tie", None, 0, ["n"]),
     "fields by index": ("large", {"same": 0}, None, LARGE - 1, 0, ["n"]),
-    "fields by scan": ("large", {"n": {"$gt": 4}}, None, LARGE - 9, 2, ["n"]),
+    "fields by scan": ("large", {"n": {"$gt": 4}}, None, LARGE - 9, 0, ["n"]),
     "computed fields": ("large", {}, "_id", None, 0, {"size": {"$strLenCP": "$text"}}),
     "many": ("small", {}, "n", 300, SMALL - 1000, None),
     "half of many": ("small", {}, "-n", 300, SMALL // 2, None),

@@ -219,12 +219,12 @@ def test_a_drop_revokes_one_collection_and_a_rename_none(db):
             assert (handle.name, len(handle.indexes), handle.schema) == ("jobs", 1, None)
 
 
-def test_pages_without_a_sort_do_not_overlap_while_the_table_changes(db):
+def test_pages_do_not_overlap_while_the_table_changes(db):
     jobs = filled(db, size=10)
     with db.snapshot() as snapshot:
         found = []
         for offset in range(0, COUNT, 500):
-            page = snapshot["jobs"].find({"turn": 0}, offset=offset, limit=500)
+            page = snapshot["jobs"].find({"turn": 0}, sort="turn", offset=offset, limit=500)
             found += [each["n"] for each in page]
             jobs.delete_many(each.id for each in page)
             jobs.add_many([{"turn": 0}] * 2000)

@@ -222,7 +222,7 @@ def group(spec, documents):
 
 def sort(spec, documents):
     """Sort by the last path first. Each pass is stable, also a descending one."""
-    for path, direction in reversed(spec.items()):
+    for path, direction in reversed((spec | {"_id": spec.get("_id", 1)}).items()):
         best = min if direction > 0 else max
         keys = [order(best(sort_values(document, path), key=order)) for document in documents]
         ranked = sorted(range(len(keys)), key=keys.__getitem__, reverse=direction < 0)

@@ -71,9 +71,9 @@ class QueryCases(Cases):
         elif kind < 0.4:
             named = self.random.sample(ids, 2)
             spec["_id"] = self.random.choice([
-                named[0], 5, {"$in": [*named, "no"]}, {"$gte": named[0]}, {"$gt": named[0]},
+                named[0], "no", {"$in": [*named, "no"]}, {"$gte": named[0]}, {"$gt": named[0]},
                 {"$lt": named[0]}, {"$lte": named[0], "$gt": named[1]}, {"$ne": named[0]},
-                {"$gt": 5}, {"$regex": "^d[1-4]"}])  # fmt: skip
+                {"$gt": "5"}, {"$regex": "^d[1-4]"}])  # fmt: skip
             if self.random.random() < 0.3:
                 spec = {
                     self.random.choice(["$or", "$nor", "$and"]): [spec, {"a": self.condition()}]
@@ -121,6 +121,7 @@ def answers(documents, spec):
 def check(collection, documents, spec, sort, limit, offset):
     """Assert that find, find_one, count and explain agree with the reference implementation."""
     wanted = answers(documents, spec)
+    offset = offset if sort or not spec else 0
     case = (spec, sort, limit, offset, [info.name for info in collection.indexes])
     for _ in range(3):  # the first run caches the plan
         found = collection.find(spec, sort=sort, limit=limit, offset=offset)
@@ -137,10 +138,10 @@ def check(collection, documents, spec, sort, limit, offset):
         first = collection.find_one(spec, sort=sort)
         assert (first is None) == (not wanted) and (first is None or first.id in wanted), case
         if sort:
-            keys = sorted(sort_key(id, documents[id], sort) for id in wanted)
+            ordered = sorted(wanted, key=lambda id: (sort_key(id, documents[id], sort), id))
             stop = None if limit is None else offset + limit
-            assert [sort_key(id, documents[id], sort) for id in ids] == keys[offset:stop], case
-            assert not wanted or sort_key(first.id, first.fields, sort) == keys[0], case
+            assert ids == ordered[offset:stop], case
+            assert not wanted or first.id == ordered[0], case
     assert found.total == len(wanted) == collection.count(spec), case
     plan = collection.explain(spec, sort=sort, limit=limit, offset=offset)
     assert plan["returned"] == len(ids), case

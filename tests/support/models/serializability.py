@@ -21,7 +21,7 @@ FILTERS = [
 ]
 SORTS = [
     (None, lambda id, d: 0),
-    ("n", lambda id, d: d["n"]),
+    ("n", lambda id, d: (d["n"], id)),
     (["n", "_id"], lambda id, d: (d["n"], id)),
     (["-n", "_id"], lambda id, d: (-d["n"], id)),
 ]
@@ -81,13 +81,14 @@ class Session:
             limit, offset, has_more, documents = 1, 0, None, [] if found is None else [found]
         else:
             limit, offset = rng.choice([None, 0, 1, 2, 2, 3]), rng.choice([0, 0, 1, 3])
+            offset = offset if sort or not filter else 0
             result = self.tx.find("c", filter, sort=sort, limit=limit, offset=offset)
             has_more, documents = result.has_more, result.documents
             if rng.random() < 0.2:
                 self.expect_count(matches, result.total)
         page = [(each.id, each["token"]) for each in documents]
         end = None if limit is None else offset + limit
-        if not isinstance(sort, list):
+        if sort is None:
             self.tied[repr((filter, sort, limit))] += 1
 
         def read(state):

@@ -8,18 +8,14 @@
 #include "value/unknown_tags.h"
 #include "value/value_key.h"
 #include "value/value_parts.h"
-#include "base/xxh3.h"
 
 #define TRIM_SLACK 128u   /* records allowed beyond twice `wanted` before trimming */
 #define TRIM_BYTES ((size_t)4 << 20)  /* of records, above which there is no such slack */
 
-void sort_open(vel_sort *s, const vel_names *names, uint64_t wanted, uint64_t hash_seed,
-               uint64_t hash_mask) {
+void sort_open(vel_sort *s, const vel_names *names, uint64_t wanted) {
     memset(s, 0, sizeof *s);
     s->names = names;
     s->wanted = wanted;
-    s->hash_seed = hash_seed;
-    s->hash_mask = hash_mask;
 }
 
 void sort_clear(vel_sort *s) {
@@ -110,20 +106,16 @@ static vel_status add_key(vel_sort *s, const vel_record *r) {
             if (!c.status && !c.any) choose(&c, NULL, NULL, false);
         }
         if (!c.status && field->descending) c.status = value_key_descend(&s->keys, at, SIZE_MAX);
-        if (c.status) return c.status;
+        if (c.status || field->id) return c.status;
     }
-    return VEL_OK;
+    return value_key_text(KEY_STRING, r->id, r->id_size, SIZE_MAX, &s->keys);
 }
 
 /* --- order ---------------------------------------------------------------------------------- */
 
 int sort_compare(const void *a, const void *b) {
     const sort_item *x = a, *y = b;
-    int order = bytes_order(x->key, x->entry.key_size, y->key, y->entry.key_size);
-    if (order) return order;
-    if (x->entry.order != y->entry.order) return x->entry.order < y->entry.order ? -1 : 1;
-    return bytes_order(record_id(x->record), record_id_size(x->record), record_id(y->record),
-                       record_id_size(y->record));
+    return bytes_order(x->key, x->entry.key_size, y->key, y->entry.key_size);
 }
 
 /* Remember the key of the last record needed. */
@@ -133,15 +125,14 @@ static vel_status set_cutoff(vel_sort *s, const sort_entry *last) {
     if (status) return status;
     memcpy(s->cutoff.data, s->keys.data + last->key, last->key_size);
     s->cutoff.size = last->key_size;
-    s->cutoff_order = last->order;
     return VEL_OK;
 }
 
 /* Whether the record whose key was added last sorts after the cutoff. */
-static bool is_past_cutoff(const vel_sort *s, size_t key, uint64_t order) {
+static bool is_past_cutoff(const vel_sort *s, size_t key) {
     if (!s->cutoff.size) return false;
     int after = bytes_order(s->keys.data + key, s->keys.size - key, s->cutoff.data, s->cutoff.size);
-    return after > 0 || (!after && order > s->cutoff_order);
+    return after > 0;
 }
 
 vel_status sort_end(vel_sort *s) {
@@ -216,8 +207,7 @@ static vel_status add_record(vel_sort *s, const uint8_t *record, vel_error *erro
     record_read(record, &r);
     vel_status status = buffer_reserve(&s->entries, sizeof(sort_entry));
     if (!status) status = add_key(s, &r);
-    uint64_t order = xxh3_64(r.id, r.id_size, s->hash_seed) & s->hash_mask;
-    if (!status && is_past_cutoff(s, key, order)) {
+    if (!status && is_past_cutoff(s, key)) {
         s->keys.size = key;
         return VEL_OK;
     }
@@ -228,7 +218,7 @@ static vel_status add_record(vel_sort *s, const uint8_t *record, vel_error *erro
         s->keys.size = key;
         return status == VEL_E_CORRUPT ? body_unreadable(error) : status;
     }
-    sort_entry entry = {key, at, order, (uint32_t)(s->keys.size - key)};
+    sort_entry entry = {key, at, (uint32_t)(s->keys.size - key)};
     memcpy(s->entries.data + s->entries.size, &entry, sizeof entry);
     s->entries.size += sizeof entry;
     uint64_t count = sort_count(s);

@@ -2,7 +2,7 @@
  *
  * Each record gets a key (value_key.h), and keys are compared with memcmp. A list sorts by its
  * least element in ascending order and by its greatest in descending order. A missing field sorts
- * as null. "_id" is the record's id. Ties are broken by id hash, as in an index.
+ * as null. "_id" is the record's id. Every key ends with the id, so no two are equal.
  *
  * If only the first `wanted` records are needed, the others are dropped periodically, so memory
  * stays proportional to `wanted`.
@@ -19,7 +19,7 @@
 
 typedef struct { vel_path path; bool descending, id; } sort_field;
 
-typedef struct { uint64_t key, record, order; uint32_t key_size; } sort_entry;
+typedef struct { uint64_t key, record; uint32_t key_size; } sort_entry;
 typedef struct { const uint8_t *key, *record; sort_entry entry; } sort_item;
 
 /* Callback that stores the records of a sort, which are in order, so that it can forget them.
@@ -36,18 +36,14 @@ typedef struct {
     vel_buffer entries;        /* sort_entry */
     vel_buffer cutoff;         /* the key of the last record needed; later keys are dropped at
                                 * once */
-    uint64_t cutoff_order;
-    uint64_t hash_seed, hash_mask;
     sort_spill spill;          /* may be NULL */
     void *spill_context;
     uint64_t memory;           /* bytes at which it is called */
     size_t spills;             /* its successful calls since the sort was empty */
 } vel_sort;
 
-/* Begin a sort. hash_seed and hash_mask are the engine's, for ids. The caller calls sort_close,
- * also after a failure. */
-void sort_open(vel_sort *s, const vel_names *names, uint64_t wanted, uint64_t hash_seed,
-               uint64_t hash_mask);
+/* Begin a sort. The caller calls sort_close, also after a failure. */
+void sort_open(vel_sort *s, const vel_names *names, uint64_t wanted);
 void sort_close(vel_sort *s);
 /* Keep the records without their fields, so that memory does not depend on their size. */
 VEL_INLINE void sort_keep_headers(vel_sort *s) { s->headers = true; }

@@ -237,14 +237,16 @@ static bool add_sort(query_shape *s, PyObject *sort) {
     return simple;
 }
 
-bool query_shape_read(query_shape *s, PyObject *filter, PyObject *sort, uint64_t limit) {
+bool query_shape_read(query_shape *s, PyObject *filter, PyObject *sort, uint64_t limit,
+                      bool any_ties) {
     s->item_count = s->part_count = s->value_count = 0;
     s->in_expression = s->has_native = false;
     if (filter != Py_None && !PyDict_CheckExact(filter)) return false;
     return add_part(s, limit == UINT64_MAX ? Py_True : limit > QUERY_SMALL_LIMIT ? Py_None
                                                                                  : Py_False) &&
            (filter == Py_None || add_entries(s, filter, add_argument)) &&
-           add_part(s, Py_None) && add_sort(s, sort);
+           add_part(s, Py_None) && add_sort(s, sort) &&
+           (!any_ties || sort == Py_None || add_part(s, Py_Ellipsis));
 }
 
 void query_shape_close(query_shape *s) {

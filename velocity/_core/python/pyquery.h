@@ -13,7 +13,8 @@
  *     not empty;
  *   - True and each string in an $expr or a $jsonSchema, since it may be a path;
  *   - None, as a separator;
- *   - the fields of the sort, each with its direction if that is separate.
+ *   - the fields of the sort, each with its direction if that is separate;
+ *   - Ellipsis, if the ties of a sort may be in any order.
  * Only the structure is checked here. Paths and operators are validated before a plan is cached.
  *
  * All functions require an attached thread state. Thread-safe: a shape belongs to one call.
@@ -43,7 +44,8 @@ typedef struct {
  * its values are str, int, float, bool, bytes, Decimal, date, datetime, None or patterns, in
  * objects and lists, no operator has NaN, no expression has $$NOW or a native type, and there are
  * not too many parts and values. Call query_shape_close in both cases. */
-bool query_shape_read(query_shape *s, PyObject *filter, PyObject *sort, uint64_t limit);
+bool query_shape_read(query_shape *s, PyObject *filter, PyObject *sort, uint64_t limit,
+                      bool any_ties);
 void query_shape_close(query_shape *s);
 
 /* A hash below 256, so that it is one of Python's cached ints. Equal shapes have equal hashes. */

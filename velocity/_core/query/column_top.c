@@ -6,17 +6,20 @@
 #include "value/value_key.h"
 
 #define TOP_MAX 1024u               /* the largest k; above it, all documents are sorted */
+#define TIES_SHARE 8u               /* a scan is faster if over 1/8 of the rows tie with the last */
 
 /* A candidate row. Smaller keys sort first. */
 typedef struct { int64_t key; uint32_t tag; } top_row;
 
 typedef struct {
-    top_row *rows;             /* [2 * wanted + COLUMN_BLOCK] */
+    top_row *rows;             /* [2 * kept + COLUMN_BLOCK] */
+    vel_buffer memory;         /* of the rows */
     size_t count, wanted;
+    size_t kept;               /* `wanted`, or the rows after the last trim, with all their ties */
     uint8_t types;             /* bitwise OR of the column's types */
     bool naive;                /* its encoded values must be dates or naive times, not decimals */
     int64_t flip;              /* -1: descending. ~x reverses the order and never overflows */
-    top_row cutoff;            /* the last of the top `wanted` rows, if has_cutoff */
+    int64_t cutoff;            /* the key of the last of the top `wanted` rows, if has_cutoff */
     bool has_cutoff;
 } top_rows;
 
@@ -97,8 +100,7 @@ static const int64_t *block_keys(const top_rows *t, const cached_column *by, siz
 
 static int compare_rows(const void *a, const void *b) {
     const top_row *x = a, *y = b;
-    if (x->key != y->key) return x->key < y->key ? -1 : 1;
-    return (x->tag > y->tag) - (x->tag < y->tag);
+    return (x->key > y->key) - (x->key < y->key);
 }
 
 static int compare_tags(const void *a, const void *b) {
@@ -106,15 +108,27 @@ static int compare_tags(const void *a, const void *b) {
     return (x->tag > y->tag) - (x->tag < y->tag);
 }
 
-static void trim(top_rows *t) {
-    qsort(t->rows, t->count, sizeof *t->rows, compare_rows);
-    if (t->count < t->wanted) return;
-    t->count = t->wanted;
-    t->cutoff = t->rows[t->wanted - 1];
-    t->has_cutoff = true;
+static vel_status make_room(top_rows *t, size_t kept) {
+    t->kept = kept;
+    t->memory.size = t->count * sizeof *t->rows;
+    vel_status status = buffer_reserve(&t->memory, (2 * kept + COLUMN_BLOCK) * sizeof *t->rows);
+    t->rows = (top_row *)(void *)t->memory.data;
+    return status;
 }
 
-/* Select the top rows. Returns VEL_NOT_FOUND if a value has no key. */
+/* Keep the top rows and those that tie with the last, since only the documents have the ids.
+ * Returns VEL_OK, VEL_E_NOMEM, or VEL_NOT_FOUND if these are too many of `all` rows. */
+static vel_status trim(top_rows *t, size_t all) {
+    if (t->count < t->wanted) return VEL_OK;
+    qsort(t->rows, t->count, sizeof *t->rows, compare_rows);
+    t->cutoff = t->rows[t->wanted - 1].key;
+    t->has_cutoff = true;
+    while (t->rows[t->count - 1].key > t->cutoff) t->count--;
+    if (t->count > t->wanted + TOP_MAX + all / TIES_SHARE) return VEL_NOT_FOUND;
+    return make_room(t, t->count);
+}
+
+/* Select the top rows. Returns as trim does, or VEL_NOT_FOUND if a value has no key. */
 static vel_status find(top_rows *t, const column_filter *filter, const column_request *r,
                        const cached_column *by, const uint32_t *tags) {
     uint8_t matches[COLUMN_BLOCK + 8];
@@ -126,9 +140,9 @@ static vel_status find(top_rows *t, const column_filter *filter, const column_re
         const int64_t *keys = block_keys(t, by, at, count, buffer);
         if (!keys) return VEL_NOT_FOUND;
         if (t->has_cutoff && t->flip)
-            column_keep_range(keys, count, ~t->cutoff.key, INT64_MAX, 0, matches);
+            column_keep_range(keys, count, ~t->cutoff, INT64_MAX, 0, matches);
         else if (t->has_cutoff)
-            column_keep_range(keys, count, INT64_MIN, t->cutoff.key, 0, matches);
+            column_keep_range(keys, count, INT64_MIN, t->cutoff, 0, matches);
         memset(matches + count, 0, 8);
         for (size_t i = 0; i < count; i += 8) {
             if (!load_u64(matches + i)) continue;
@@ -136,22 +150,21 @@ static vel_status find(top_rows *t, const column_filter *filter, const column_re
                 if (!matches[n]) continue;
                 /* block_keys has not checked a block that it returned as it is. */
                 if (keys != buffer && keys[n] <= KEY_NAN) return VEL_NOT_FOUND;
-                top_row row = {keys[n] ^ t->flip, tags[at + n]};
-                if (!t->has_cutoff || compare_rows(&row, &t->cutoff) < 0) t->rows[t->count++] = row;
+                t->rows[t->count++] = (top_row){keys[n] ^ t->flip, tags[at + n]};
             }
         }
-        if (t->count >= 2 * t->wanted || !t->has_cutoff) trim(t);
+        if (t->count < 2 * t->kept && t->has_cutoff) continue;
+        vel_status status = trim(t, r->rows);
+        if (status) return status;
     }
-    trim(t);
-    return VEL_OK;
+    return trim(t, r->rows);
 }
 
 /* --- documents -------------------------------------------------------------------------------- */
 
 /* Whether a document's current value is still in the top k. It is not if a writer has moved it past
  * the cutoff, since rows that were not selected may then precede it. */
-static bool still_in_top(const top_rows *t, const sort_field *field, const vel_record *r,
-                         uint32_t tag) {
+static bool still_in_top(const top_rows *t, const sort_field *field, const vel_record *r) {
     const uint8_t *end;
     bool list;
     int64_t bits = 0;
@@ -161,12 +174,11 @@ static bool still_in_top(const top_rows *t, const sort_field *field, const vel_r
         value_parts parts = parts_read(value);
         type = *value == TAG_TIME_TZ ? COLUMN_OTHER : column_type(&parts, &bits);
     }
-    top_row row = {0, tag};
-    bool has_key = type == COLUMN_OTHER ? encoded_key(t, value, &row.key)
-                                        : cell_key(t->types, type, bits, &row.key);
+    int64_t key = 0;
+    bool has_key = type == COLUMN_OTHER ? encoded_key(t, value, &key)
+                                        : cell_key(t->types, type, bits, &key);
     if (!has_key || type & ~(t->types | COLUMN_NULL)) return false;
-    row.key ^= t->flip;
-    return !t->has_cutoff || compare_rows(&row, &t->cutoff) <= 0;
+    return !t->has_cutoff || (key ^ t->flip) <= t->cutoff;
 }
 
 typedef struct {
@@ -174,7 +186,6 @@ typedef struct {
     vel_filter *f;
     vel_sort *order;
     vel_error *error;
-    uint32_t tag;
 } feeder;
 
 /* record_visit */
@@ -182,7 +193,7 @@ static vel_status feed_document(void *context, vel_engine *e, const uint8_t *rec
     const feeder *g = context;
     vel_record r;
     record_read(record, &r);
-    if (!still_in_top(g->t, g->order->fields, &r, g->tag) ||
+    if (!still_in_top(g->t, g->order->fields, &r) ||
         (g->f && filter_try(g->f, r.body, r.body_size) != FILTER_YES))
         return VEL_OK;
     return sort_add(g->order, record, g->error);
@@ -194,11 +205,10 @@ static vel_status feed_sort(vel_view *view, vel_filter *f, top_rows *t, vel_sort
     vel_status status = VEL_OK;
     if (f) filter_resolve(f);
     qsort(t->rows, t->count, sizeof *t->rows, compare_tags);
-    for (size_t i = 0; i < t->count && !status; i++) {
-        feeder g = {t, f, order, error, t->rows[i].tag};
-        if (!i || g.tag != t->rows[i - 1].tag)
-            status = view_visit_tag(view, g.tag, feed_document, &g, error);
-    }
+    feeder g = {t, f, order, error};
+    for (size_t i = 0; i < t->count && !status; i++)
+        if (!i || t->rows[i].tag != t->rows[i - 1].tag)
+            status = view_visit_tag(view, t->rows[i].tag, feed_document, &g, error);
     return status;
 }
 
@@ -223,13 +233,14 @@ static vel_status select_top(vel_view *view, vel_filter *f, vel_sort *order, top
 
 vel_status engine_top_cached(vel_view *view, vel_filter *f, vel_sort *order, vel_error *error) {
     const sort_field *field = order->fields;
-    if (order->field_count != 1 || field->id || field->path.count != 1 || !order->wanted ||
+    bool has_one_key = order->field_count == 1 || field[1].id;
+    if (!has_one_key || field->id || field->path.count != 1 || !order->wanted ||
         order->wanted > TOP_MAX)
         return VEL_NOT_FOUND;
     path_resolve(&order->fields->path, order->names);
     top_rows t = {.wanted = order->wanted, .flip = field->descending ? -1 : 0};
-    t.rows = malloc((2 * t.wanted + COLUMN_BLOCK) * sizeof *t.rows);
-    vel_status status = t.rows ? select_top(view, f, order, &t, error) : VEL_E_NOMEM;
-    free(t.rows);
+    vel_status status = make_room(&t, t.wanted);
+    if (!status) status = select_top(view, f, order, &t, error);
+    buffer_free(&t.memory);
     return status;
 }

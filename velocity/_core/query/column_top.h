@@ -1,4 +1,5 @@
-/* column_top.h: top-k selection on cached columns. Only the selected documents are read.
+/* column_top.h: top-k selection on cached columns. Only the selected documents are read, and those
+ * that tie with the last of them.
  *
  * The sort key is one top-level field whose values are missing or of one group: ints and floats,
  * times, decimals, or dates and naive times.

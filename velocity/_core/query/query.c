@@ -12,7 +12,7 @@
 
 static void rewind_query(vel_query *q) {
     q->source = q->range = q->other_range = 0;
-    q->positioned = q->done = false;
+    q->positioned = q->done = q->tied = false;
     q->other_read = !q->other;
     q->found = q->passed = 0;
     q->records.size = q->tie.size = q->slice.at = q->slice.count = 0;
@@ -314,6 +314,7 @@ VEL_INLINE bool needs_more(const vel_query *q) { return q->ties.end || query_rem
 static vel_status evaluate_entry(vel_query *q, const index_read *read, query_key id,
                                  vel_error *error) {
     bool shared = read->count > 1 && !id.data;
+    q->tied |= shared;
     vel_status status = shared ? set_ensure(&q->seen) : VEL_OK;
     if (status || ((q->distinct || shared) && !set_add(&q->seen, read->hash))) return status;
     const uint8_t *record = q->read.data + read->at;
@@ -329,19 +330,20 @@ static vel_status evaluate_entry(vel_query *q, const index_read *read, query_key
 /* Read and evaluate the documents of the next `count` entries, or of fewer if they are large. */
 static vel_status examine(vel_query *q, size_t count, call_mode mode, vel_error *error) {
     index_read reads[QUERY_SLICE];
-    query_key key = {0}, any = {0};
+    query_key any = {0};
     bool by_id = !q->sources[q->source].index && !q->distinct;
     for (size_t i = 0; i < count; i++) reads[i].hash = q->hashes[q->slice.at + i];
     vel_status status = q->distinct ? set_ensure(&q->seen) : VEL_OK;
     if (!status) status = read_documents(q, q->slice.seq, reads, &count, mode, &q->read, error);
     bool checks = query_view_differs(q, &q->sources[q->source]);
     for (size_t i = 0; !status && i < count && needs_more(q); i++) {
-        key = take_entries(q, 1);
+        query_key key = take_entries(q, 1);
+        if (q->ties.end && (status = query_ties_keep(q, key))) break;
         if (checks) status = query_view_check(q, &reads[i], key, error);
         if (!status) status = evaluate_entry(q, &reads[i], by_id ? key : any, error);
         else if (status == VEL_NOT_FOUND) status = VEL_OK;
     }
-    return !status && q->ties.end ? query_ties_keep(q, key) : status;
+    return status;
 }
 
 /* --- steps ------------------------------------------------------------------------------------ */
@@ -449,7 +451,22 @@ vel_status query_run(vel_query *q, vel_sort *order, bool some, vel_error *error)
     }
 }
 
+uint64_t query_keep_page(vel_query *q) {
+    vel_buffer *b = &q->records;
+    uint64_t count = 0;
+    size_t start = 0, end;
+    for (uint64_t i = q->passed; i < q->skip && start < b->size; i++)
+        start += vel_align8(record_size(b->data + start));
+    for (end = start; count < q->limit && end < b->size; count++)
+        end += vel_align8(record_size(b->data + end));
+    if (start) memmove(b->data, b->data + start, end - start);
+    b->size = end - start;
+    return count;
+}
+
 vel_status query_sort(vel_query *q, vel_sort *order, vel_error *error) {
+    q->tied |= order->headers;  /* the sort holds less */
+    if (query_is_sorted(q)) return VEL_OK;
     return sort_records(order, &q->records, error);
 }
 

@@ -105,6 +105,7 @@ struct vel_query {
     bool other_read;
     bool positioned;
     bool first_only;            /* one document of one range is needed; none examined yet */
+    bool tied;                  /* a tie has had several entries, so the caller must sort */
     bool stable;                /* the documents last read agree with their entries */
     query_merge *merge;         /* the cursors of the merged ranges; NULL if not merged */
     vel_query *by_id;           /* finds the first ids of a large tie; owned, may be NULL */
@@ -154,7 +155,7 @@ vel_status query_run(vel_query *q, vel_sort *order, bool some, vel_error *error)
 /* Let a query with ties that is done continue, for `more` matches. */
 VEL_INLINE void query_extend(vel_query *q, uint64_t more) {
     q->limit = q->found + more;
-    q->done = false;
+    q->done = q->tied = false;
 }
 /* The number of matches still needed, including those to skip. */
 VEL_INLINE uint64_t query_remaining(const vel_query *q) {
@@ -172,7 +173,12 @@ const query_range *query_range_of(const query_source *s, const uint8_t *key, siz
 /* Whether a distinct query has examined the documents with this hash. */
 bool query_has_visited(const vel_query *q, uint64_t hash);
 
-/* Move what was found so far to a sort. VEL_OK, VEL_E_NOMEM, VEL_E_CORRUPT. */
+/* Whether a query with ties has found its matches so far in the order of the sort. */
+VEL_INLINE bool query_is_sorted(const vel_query *q) { return q->ties.end && !q->tied; }
+/* Apply `skip` and `limit` to the records of a query that is done and sorted. Returns their
+ * number. */
+uint64_t query_keep_page(vel_query *q);
+/* Move what was found so far to a sort, unless it is sorted. Returns as sort_add does. */
 vel_status query_sort(vel_query *q, vel_sort *order, vel_error *error);
 
 /* A vel_choose that selects the first document that the query finds, under commit_lock. `context`
@@ -239,7 +245,7 @@ size_t query_ties_complete(const vel_query *q, uint64_t most);
 /* Set *count to the number of entries to examine next. If that is 0, the query is done or has
  * started q->by_id. Returns VEL_OK, VEL_MISMATCH or VEL_E_NOMEM. */
 vel_status query_ties_next(vel_query *q, size_t *count);
-/* Remember the tie of an entry that has been examined. Returns VEL_OK or VEL_E_NOMEM. */
+/* Remember the tie of an entry that is examined, and update q->tied. VEL_OK or VEL_E_NOMEM. */
 vel_status query_ties_keep(vel_query *q, query_key key);
 /* query_step while there is a q->by_id. */
 vel_status query_ties_step(vel_query *q, call_mode mode, vel_error *error);

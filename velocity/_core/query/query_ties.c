@@ -17,8 +17,9 @@
 typedef struct {
     vel_query query;    /* first, since q->by_id points to it */
     query_source ids, within;
-    query_range id_range, tie_range;
-    uint8_t after[INDEX_KEY_MAX + INDEX_AFTER];  /* the tie's key, then INDEX_AFTER */
+    query_range id_range;
+    query_key tie;      /* followed by INDEX_AFTER */
+    query_range ranges[];  /* of the tie: one for each prefix of a merge. Their keys follow them */
 } id_search;
 
 /* The part of a key that defines its tie. */
@@ -32,14 +33,21 @@ static query_key tie_of(const vel_query *q, query_key key) {
     return (query_key){key.data + start, at - start};
 }
 
-/* Whether a key belongs to a tie. */
-static bool is_in(const vel_query *q, query_key key, query_key tie) {
-    if (q->ties.first) key = tie_of(q, key);
+static bool starts_with(query_key key, query_key tie) {
     return key.size >= tie.size && bytes_equal(key.data, tie.data, tie.size) &&
            !decimal_key_is_extended(key.data + tie.size, key.data + key.size, 0xFF);
 }
 
+/* Whether a key belongs to a tie. */
+static bool is_in(const vel_query *q, query_key key, query_key tie) {
+    return starts_with(q->ties.first ? tie_of(q, key) : key, tie);
+}
+
 vel_status query_ties_keep(vel_query *q, query_key key) {
+    if (q->tie.size && is_in(q, key, (query_key){q->tie.data, (uint32_t)q->tie.size})) {
+        q->tied = true;
+        return VEL_OK;
+    }
     query_key tie = tie_of(q, key);
     q->tie.size = 0;
     return buffer_append(&q->tie, tie.data, tie.size);
@@ -67,18 +75,37 @@ static size_t rest_of_tie(const vel_query *q) {
 
 /* --- large ties ------------------------------------------------------------------------------- */
 
-static vel_status search_ids(vel_query *q, const query_range *tie, uint64_t entries) {
+/* Allocate a search with only its tie and `within` set. Returns NULL if out of memory. */
+static id_search *new_search(const query_source *s, query_key tie) {
+    size_t most = s->merged ? s->range_count : 1, size = sizeof(id_search), count = 0;
+    for (size_t i = 0; i < most; i++)
+        size += sizeof(query_range) + s->ranges[i].begin_size + tie.size + INDEX_AFTER;
+    id_search *x = malloc(size);
+    if (!x) return NULL;
+    uint8_t *to = (uint8_t *)(x->ranges + most);
+    for (size_t i = 0; i < most; i++) {
+        uint32_t prefix = s->merged ? s->ranges[i].prefix_size : 0, length = prefix + tie.size;
+        memcpy(to, s->ranges[i].begin, prefix);
+        memcpy(to + prefix, tie.data, tie.size);
+        memset(to + length, 0xFF, INDEX_AFTER);
+        const query_range *last = x->ranges + (count ? count - 1 : 0);
+        if (count && !bytes_order(to, length, last->begin, last->begin_size)) continue;
+        x->ranges[count++] = (query_range){to, to, length, length + INDEX_AFTER, 0};
+        x->tie = (query_key){to + prefix, tie.size};
+        to += length + INDEX_AFTER;
+    }
+    x->within = (query_source){s->index, x->ranges, .range_count = count};
+    return x;
+}
+
+/* Make a search q->by_id. Its tie has this many entries. */
+static vel_status search_ids(vel_query *q, id_search *x, uint64_t entries) {
     static const uint8_t beyond = 0xFF;
-    id_search *x = malloc(sizeof *x);
-    if (!x) return VEL_E_NOMEM;
-    memcpy(x->after, tie->end, tie->end_size);
-    x->tie_range = (query_range){x->after, x->after, tie->begin_size, tie->end_size, 0};
     x->id_range = (query_range){&beyond, &beyond, 0, 1, 0};
-    if (q->keyset && !bytes_order(tie->begin, tie->begin_size, q->keyset->begin,
+    if (q->keyset && !bytes_order(x->tie.data, x->tie.size, q->keyset->begin,
                                   q->keyset->begin_size))
         x->id_range = q->keyset[1];
     x->ids = (query_source){.ranges = &x->id_range, .range_count = 1};
-    x->within = (query_source){q->sources->index, &x->tie_range, .range_count = 1};
     vel_query *ids = q->by_id = &x->query;
     query_clear(ids);
     ids->e = q->e;
@@ -96,21 +123,26 @@ static vel_status search_ids(vel_query *q, const query_range *tie, uint64_t entr
 
 /* Start q->by_id if that is worthwhile for a tie that fills the rest of the slice. */
 static vel_status consider_ids(vel_query *q) {
-    uint8_t after[INDEX_KEY_MAX + INDEX_AFTER];
     size_t at = q->slice.key_at;
-    query_key key = tie_of(q, query_next_key(q, &at));
+    query_key tie = tie_of(q, query_next_key(q, &at));
     query_key last = {q->cursor.last, q->cursor.last_size};
-    if (!q->positioned || !q->cursor.begun || !is_in(q, last, key)) return VEL_OK;  /* it ends */
-    memcpy(after, key.data, key.size);
-    memset(after + key.size, 0xFF, INDEX_AFTER);
-    query_range tie = {after, after, key.size, key.size + INDEX_AFTER, 0};
-    uint64_t entries;
-    if (index_count_range(q->sources->index, after, tie.begin_size, after, tie.end_size,
-                          &entries) == VEL_NOT_FOUND)
-        return VEL_MISMATCH;  /* the index was dropped; an estimate would do */
+    if (!q->positioned || !q->cursor.begun || !starts_with(last, tie)) return VEL_OK;  /* it ends */
+    id_search *x = new_search(q->sources, tie);
+    if (!x) return VEL_E_NOMEM;
+    uint64_t entries = 0;
+    bool dropped = false;
+    for (size_t i = 0; i < x->within.range_count && !dropped; i++) {
+        const query_range *r = &x->ranges[i];
+        uint64_t count = 0;  /* an estimate will do */
+        dropped = index_count_range(x->within.index, r->begin, r->begin_size, r->end, r->end_size,
+                                    &count) == VEL_NOT_FOUND;
+        entries += count;
+    }
     double needed = (double)query_remaining(q) * (double)collection_count(q->c) * ID_GAIN;
-    if (entries < LARGE_TIE || needed > (double)entries * (double)entries) return VEL_OK;
-    return search_ids(q, &tie, entries);
+    if (!dropped && entries >= LARGE_TIE && needed <= (double)entries * (double)entries)
+        return search_ids(q, x, entries);
+    free(x);
+    return dropped ? VEL_MISMATCH : VEL_OK;
 }
 
 vel_status query_ties_next(vel_query *q, size_t *count) {
@@ -119,8 +151,7 @@ vel_status query_ties_next(vel_query *q, size_t *count) {
     if ((*count = query_ties_complete(q, q->filter ? QUERY_SLICE : query_remaining(q))))
         return VEL_OK;
     if ((*count = query_ties_complete(q, QUERY_SLICE))) return VEL_OK;
-    bool by_id = q->ties.by_id && !q->distinct && !q->merge;
-    vel_status status = by_id ? consider_ids(q) : VEL_OK;
+    vel_status status = q->ties.by_id ? consider_ids(q) : VEL_OK;
     if (!q->by_id) *count = q->slice.count - q->slice.at;
     return status;
 }
@@ -129,10 +160,11 @@ vel_status query_ties_next(vel_query *q, size_t *count) {
 static vel_status accept_ids(vel_query *q) {
     const id_search *x = (const id_search *)(const void *)q->by_id;
     q->found += x->query.found;
+    q->tied = true;
     q->done = !query_remaining(q);
     q->slice.at = q->slice.count;
-    q->cursor.last_size = q->reverse ? x->tie_range.begin_size : x->tie_range.end_size - 1;
-    memcpy(q->cursor.last, x->after, q->cursor.last_size);
+    q->cursor.last_size = x->tie.size + (q->reverse ? 0 : INDEX_AFTER - 1);
+    memcpy(q->cursor.last, x->tie.data, q->cursor.last_size);
     return buffer_append(&q->records, x->query.records.data, x->query.records.size);
 }
 

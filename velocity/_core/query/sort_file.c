@@ -10,7 +10,7 @@
 
 static const char label[] = "the temporary file of a sort";
 
-typedef struct { uint64_t order; uint32_t record_size, key_size; } item_head;
+typedef struct { uint32_t record_size, key_size; } item_head;
 
 typedef struct run_head {
     sort_item item;        /* its next record */
@@ -31,7 +31,7 @@ static uint64_t run_start(const vel_sort_file *f, size_t run) {
 /* --- writing ---------------------------------------------------------------------------------- */
 
 static vel_status append_item(vel_buffer *out, sort_item item) {
-    item_head head = {item.entry.order, (uint32_t)record_size(item.record), item.entry.key_size};
+    item_head head = {(uint32_t)record_size(item.record), item.entry.key_size};
     if (buffer_reserve(out, item_size(head))) return VEL_E_NOMEM;
     uint8_t *to = memset(out->data + out->size, 0, item_size(head));
     memcpy(to, &head, sizeof head);
@@ -112,7 +112,7 @@ static vel_status advance(const vel_sort_file *f, run_head *h, vel_error *error)
     if ((status = read_ahead(f, h, item_size(head), error))) return status;
     const uint8_t *record = h->buffer.data + h->at + sizeof head;
     h->item = (sort_item){record + vel_align8((size_t)head.record_size), record,
-                          {.order = head.order, .key_size = head.key_size}};
+                          {.key_size = head.key_size}};
     h->at += item_size(head);
     return VEL_OK;
 }

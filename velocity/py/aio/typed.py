@@ -19,7 +19,6 @@ from velocity._core.limits import Limits
 from velocity._core.reprs import ITERATE_ASYNC, lazy_repr
 from velocity.py.aio.arguments import ITEMS_MAX, are_small
 from velocity.py.aio.claims import uninterrupted_claim
-from velocity.py.aio.sampling import review
 from velocity.py.aio.watch import AsyncWatch
 from velocity.py.aio.wrappers import (
     CLAIMS,
@@ -32,7 +31,6 @@ from velocity.py.aio.wrappers import (
     never_inline,
     scans,
 )
-from velocity.py.api.checks.sampling import Check, Sampler
 from velocity.py.api.collection import REQUIRED, Filter, Level
 from velocity.py.api.methods import METHODS, Timeout
 from velocity.py.api.typed.collection import TypedCollection
@@ -66,13 +64,6 @@ def _unless_on_loop[**P, R](read: Callable[P, R], *args: P.args, **kwargs: P.kwa
     raise WouldBlock
 
 
-def _review_inline(sampler: Sampler, checks: list[Check]) -> None:
-    """Replaces TypedDocuments._review on the event loop."""
-    if sampler.due(checks):
-        raise WouldBlock
-    sampler.report(checks)
-
-
 def _forwards[S, **P, R](method: Callable[Concatenate[S, P], R]) -> Async[S, P, R]:
     """Wrap a method that makes one untyped call, or a claim."""
     name = method.__name__
@@ -86,15 +77,14 @@ def _forwards[S, **P, R](method: Callable[Concatenate[S, P], R]) -> Async[S, P, 
 class AsyncTypedDocuments[Sync: TypedDocuments[Any], T](AsyncWrapper[Sync]):
     """The methods that a collection and a transaction have in common."""
 
-    __slots__ = ("_checks", "_planner", "type")
+    __slots__ = ("_planner", "type")
 
     def __init__(self, sync: Sync, runner: Runner) -> None:
         super().__init__(sync, runner)
         self.type: type[T] = sync.type
         self._planner: Any = copy.copy(sync)
-        self._planner._direct = None
-        self._checks: list[Check] = []  # those of the call that is being planned
-        vars(self._planner).update(_call=_plan, _steps=_Steps, _review=self._checks.extend)
+        self._planner._direct, self._planner._may_wait = None, False
+        vars(self._planner).update(_call=_plan, _steps=_Steps)
         self._planner._read_stored = partial(_unless_on_loop, sync._read_stored)
         self._planner._read_definition = partial(_unless_on_loop, sync._read_definition)
 
@@ -109,10 +99,6 @@ class AsyncTypedDocuments[Sync: TypedDocuments[Any], T](AsyncWrapper[Sync]):
             return await self._runner.wait_or_stop(
                 partial(getattr(self._sync, name), *args, **kwargs)
             )
-        finally:
-            checks, self._checks[:] = self._checks[:], ()
-        if checks:
-            await review(self._sync._sampler, self._sync._collection, checks, self._runner)
         if type(plan) is not _Steps:
             verb, convert, arguments, options = plan
             result = await self._method(verb)(*arguments, **options)
@@ -236,8 +222,7 @@ class AsyncTypedCollection[T](
         super().__init__(sync, untyped._runner)
         self.untyped = untyped
         self._inline = copy.copy(sync)
-        self._inline.untyped = untyped._runner.inline
-        vars(self._inline)["_review"] = partial(_review_inline, sync._sampler)
+        self._inline.untyped, self._inline._may_wait = untyped._runner.inline, False
         vars(self._inline)["_read_definition"] = self._planner._read_definition
 
     def __repr__(self) -> str:

@@ -21,11 +21,10 @@ from velocity._core.usage import PymongoRemedies
 from velocity.py.aio.arguments import are_small
 from velocity.py.aio.claims import uninterrupted_claim
 from velocity.py.aio.cursor import AsyncCursor
-from velocity.py.aio.sampling import pending_review
 from velocity.py.aio.watch import AsyncWatch, WatchOpening
 from velocity.py.api.call_forms import is_plain
-from velocity.py.api.checks.arguments import CHECKS, checked_operations
-from velocity.py.api.checks.usage import QUERIES
+from velocity.py.api.checks.arguments import CHECKS
+from velocity.py.api.checks.usage import QUERIES, checked_call, checked_operations
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import METHODS, method_names
 from velocity.py.api.reads.cursor import Cursor
@@ -51,12 +50,11 @@ type Async[S, **P, T] = Callable[Concatenate["AsyncWrapper[S]", P], Coroutine[An
 class AsyncWrapper[S]:
     """A synchronous object and the runner of its calls."""
 
-    __slots__ = ("_checks_filters", "_runner", "_sync")
+    __slots__ = ("_runner", "_sync")
 
     def __init__(self, sync: S, runner: Runner) -> None:
         self._sync = sync
         self._runner = runner
-        self._checks_filters = not isinstance(sync, Collection) or sync._native_types
 
 
 class AsyncCollectionBase[C: Collection | TypedCollection[Any]](AsyncWrapper[C], PymongoRemedies):
@@ -130,13 +128,22 @@ def copy_metadata[F: Callable[..., Any]](call: F, method: Any) -> F:
     return call
 
 
-def _check_arguments(sync: Any, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
-    """Make the checks of the synchronous method, for a call that is sent instead."""
-    if name in CHECKS and isinstance(sync, Collection):
-        CHECKS[name](sync.name, *args, **kwargs)
-    elif name in _TAKE_OPERATIONS:
-        for each in (*args, *kwargs.values()):
-            checked_operations(each)
+def _checked_arguments(
+    sync: Any, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]
+) -> tuple[Any, ...] | None:
+    """Make the checks of the synchronous method, for a call that is sent instead. Return `args`,
+    or None if they need a read."""
+    try:
+        if name in CHECKS and isinstance(sync, Collection):
+            CHECKS[name](sync.name, *args, **kwargs)
+        if name in QUERIES and isinstance(sync, Collection):
+            return checked_call(sync, name, args, kwargs, may_wait=False)
+        if name in _TAKE_OPERATIONS:
+            for each in (*args, *kwargs.values()):
+                checked_operations(sync, each, may_wait=False)
+    except WouldBlock:
+        return None
+    return args
 
 
 async def _projected(sent: Awaitable[Any], collection: str, fields: Any) -> Any:
@@ -157,8 +164,8 @@ def _run(
         and (name not in _HAVE_FORMS or is_plain(name, args, kwargs))
         and not (own_blocks() and _may_write(name, args, kwargs))  # the blocking call checks that
     ):
-        _check_arguments(sync, name, args, kwargs)
-        if (sent := runner.send(sync, name, args, kwargs)) is not None:
+        checked = _checked_arguments(sync, name, args, kwargs)
+        if checked is not None and (sent := runner.send(sync, name, checked, kwargs)) is not None:
             return _projected(sent, sync.name, kwargs["fields"]) if "fields" in kwargs else sent
     run = runner.wait_or_stop if name in METHODS and METHODS[name].bounded else runner.wait
     return run(getattr(sync, name), *args, **kwargs)
@@ -183,13 +190,9 @@ def _inline_first[S, **P, T](
 ) -> Async[S, P, T]:
     """`may_wait` names the runner's flag for a call by id, whose positional arguments are small."""
     name = method.__name__
-    run, is_query = _run_claim if name in CLAIMS else _run, name in QUERIES
-    has_pipeline = is_query and METHODS[name].takes_pipeline
+    run = _run_claim if name in CLAIMS else _run
 
     async def call(self: AsyncWrapper[Any], /, *args: Any, **kwargs: Any) -> Any:
-        if is_query and (self._checks_filters or has_pipeline):
-            if review := pending_review(self, name, args, kwargs):
-                await review
         runner = self._runner
         handle = runner.inline
         if handle is None and may_wait and not getattr(runner, may_wait):
@@ -243,8 +246,6 @@ def never_inline[S, **P, T](method: Callable[Concatenate[S, P], T]) -> Async[S, 
     run = _run_claim if name in CLAIMS else _run
 
     async def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> T:
-        if name in QUERIES and (review := pending_review(self, name, args, kwargs)):
-            await review
         result: T = await run(self, name, args, kwargs)
         return result
 

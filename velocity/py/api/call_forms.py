@@ -15,7 +15,7 @@ from velocity._core.errors import DuplicateKeyError, NotFoundError
 from velocity._core.foreign import set_fields
 from velocity._core.limits import within
 from velocity.py.api.checks.arguments import CHECKS
-from velocity.py.api.checks.usage import check_query, query_of
+from velocity.py.api.checks.usage import checked_call
 from velocity.py.api.methods import Access, Target, method_names
 from velocity.py.language.id_field import ID
 from velocity.py.runtime.deferred import Deferred
@@ -90,7 +90,7 @@ def accepts_batch_size[**P](method: Callable[P, int]) -> Callable[P, int]:
             return run(collection, *args, **kwargs)
         check_write(collection)
         CHECKS[name](collection.name, *args, **kwargs)
-        check_query(collection, query_of(name, args, kwargs))
+        args = checked_call(collection, name, args, kwargs)
         return within(kwargs.pop("timeout", None), collection._in_batches, name, args, kwargs)
 
     wrapper: Callable[..., int] = call

@@ -11,10 +11,10 @@ from enum import Enum
 from functools import partial, wraps
 from typing import Any, Literal, NamedTuple
 
-from velocity._core.engine import as_parts, check_write, own_blocks
+from velocity._core.engine import as_parts, check_write, needs_review, own_blocks
 from velocity._core.limits import Limits
-from velocity.py.api.checks.arguments import CHECKS, checked_operations
-from velocity.py.api.checks.usage import check_query, query_of, register_query
+from velocity.py.api.checks.arguments import CHECKS
+from velocity.py.api.checks.usage import QUERIES, checked_call, checked_operations, register_query
 from velocity.py.records.frozen import frozen_dataclass
 
 Timeout = float | timedelta | None
@@ -444,7 +444,7 @@ def intercepted[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     writes = method.writes_documents or method.takes_operations
     may_output = method.name == "aggregate"
     queries = method.target is Target.COLLECTION and register_query(function)
-    joins = queries == "pipeline"
+    at = QUERIES[method.name][0] if queries else 0
     check, has_operations = CHECKS.get(method.name), method.takes_operations
     projects = "fields" in (function.__kwdefaults__ or ())
 
@@ -454,8 +454,8 @@ def intercepted[**P, T](function: Callable[P, T]) -> Callable[P, T]:
             check(handle.name, *args, **kwargs)
         if writes or (may_output and own_blocks() and _has_output(*args, **kwargs)):
             check_write(handle)
-        if queries and (handle._native_types or (joins and getattr(handle, "_bindings", None))):
-            check_query(handle, query_of(method.name, args, kwargs))
+        if queries and needs_review(handle, args[at] if at < len(args) else kwargs.get(queries)):
+            args = checked_call(handle, method.name, args, kwargs)
         if handle._intercepts:
             result: T = handle._intercept(method, function, args, kwargs)
             return result
@@ -468,12 +468,12 @@ def intercepted[**P, T](function: Callable[P, T]) -> Callable[P, T]:
         if check:  # as in `call`, to save its frame
             check(handle.name, *args, **kwargs)
         elif has_operations:
-            args = tuple(map(checked_operations, args))
-            kwargs = {name: checked_operations(each) for name, each in kwargs.items()}
+            args = tuple(map(partial(checked_operations, handle), args))
+            kwargs = {name: checked_operations(handle, each) for name, each in kwargs.items()}
         if writes or (may_output and own_blocks() and _has_output(*args, **kwargs)):
             check_write(handle)
-        if queries and (handle._native_types or (joins and getattr(handle, "_bindings", None))):
-            check_query(handle, query_of(method.name, args, kwargs))
+        if queries and needs_review(handle, args[at] if at < len(args) else kwargs.get(queries)):
+            args = checked_call(handle, method.name, args, kwargs)
         if handle._intercepts:
             result: T = handle._intercept(method, function, args, kwargs)
         else:

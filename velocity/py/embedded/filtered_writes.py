@@ -34,6 +34,7 @@ from velocity.py.api.backend import Op
 from velocity.py.api.writes.attempts import Attempts
 from velocity.py.api.writes.batched_writes import all_ids, next_batch
 from velocity.py.api.writes.filtered_writes import EDIT_FAILURES, CompiledUpdate, FilteredWrite
+from velocity.py.language.arguments import any_ties
 
 if TYPE_CHECKING:
     from velocity.py.embedded.collection import EmbeddedCollection
@@ -216,10 +217,11 @@ def first_match(
     collection: EmbeddedCollection, filter: Filter | None, sort: Any
 ) -> Document | None:
     """Collection._first_match. The result is None only if no document has matched throughout."""
+    order = any_ties(sort)
     with collection._attempts("the search") as attempts:
         while attempts.begin():
             changes = Changes(collection)
-            if (found := collection.find_one(filter, sort=sort)) is not None or attempts.locked:
+            if (found := collection.find_one(filter, sort=order)) is not None or attempts.locked:
                 return found
             try:
                 ids = changes.take()

@@ -12,13 +12,14 @@ from itertools import chain, islice
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, cast
 
+from velocity._core.arguments import AnyTies
 from velocity._core.document import Document
 from velocity._core.engine import COUNTING, IdIndex, IndexGone, QueryBase, walk_budget
 from velocity._core.errors import MemoryLimitError, NotFoundError, VelocityError
 from velocity._core.filter import Filter
 from velocity._core.limits import Limits
 from velocity.py.embedded.indexes import ready_indexes
-from velocity.py.language.arguments import Sort, checked_filter, sort_of
+from velocity.py.language.arguments import Sort, any_ties, checked_filter, ending_with_id, sort_of
 from velocity.py.language.id_field import names_id
 from velocity.py.language.projections import selection_of
 from velocity.py.monitoring.call_stats import report_slow_query
@@ -53,6 +54,7 @@ class EmbeddedQueries(QueryBase):
     __slots__ = ()
 
     _runs_in_core = True
+    _any_ties = staticmethod(any_ties)
     _selection_of = staticmethod(selection_of)
     _workspace = cast("Workspace", property(attrgetter("_backend.workspace")))
 
@@ -109,8 +111,8 @@ class EmbeddedQueries(QueryBase):
         conditions = conditions_of(filter)
 
         def run(planner: Planner) -> tuple[list[Document], int, int, Plan]:
-            # The plan ignores `skip`, so that all pages of a query have the same order.
-            plan = planner.plan(filter, conditions, order, limit)
+            planned = order if type(sort) is AnyTies else ending_with_id(order)
+            plan = planner.plan(filter, conditions, planned, limit)
             found = self._execute(plan, conditions, compiled, order, skip, limit, headers)
             _, keys, _, plan = found
             if limit != 0:
@@ -284,7 +286,7 @@ class EmbeddedQueries(QueryBase):
         self._filter(filter)  # raises QueryError: the planner requires a valid filter
 
         def choose(planner: Planner) -> Plan:
-            plan = planner.plan(filter, conditions_of(filter), order, limit)
+            plan = planner.plan(filter, conditions_of(filter), ending_with_id(order), limit)
             if limit is None:
                 self._cache(plan, planner, filter, sort, order, plan.estimate, 0, None)
             return plan

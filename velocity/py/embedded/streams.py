@@ -17,13 +17,14 @@ from velocity._core.engine import IndexGone, IndexWalk, Sorter, TableWalk, rerea
 from velocity._core.errors import NotFoundError
 from velocity._core.filter import Filter
 from velocity.py.embedded.planner.plan import MATCHES_RESIDUAL, PLANS_MAX, Plan, Planner
-from velocity.py.language.arguments import Sort
+from velocity.py.language.arguments import Sort, ending_with_id
 from velocity.py.language.conditions import conditions_of
 
 if TYPE_CHECKING:
     from velocity.py.embedded.queries import EmbeddedQueries
 
 FEW = 256  # headers that are taken from a sort at once
+PAGE_MAX = 4096  # headers that are found at once, so that a large tie need not be read
 
 Steps = Iterator[list[Document]]
 
@@ -92,7 +93,7 @@ class Stream:
 
     def _next_plan(self, planner: Planner, failed: Plan | None) -> Plan:
         filter, order, limit = self._filter, self._order, self._limit
-        plan = planner.plan(filter, self._conditions, order, limit)
+        plan = planner.plan(filter, self._conditions, ending_with_id(order), limit)
         if failed is not None and failed.fallback is not None and plan.fallback is not None:
             plan = plan.abandoned(self._conditions)
         if limit != 0:
@@ -108,10 +109,19 @@ class Stream:
             return self._all_sorted(plan, earlier)
         if plan.kind == "scan":
             return self._current(self._new(self._scan(), earlier))
+        if plan.ties and not earlier and self._wanted is not None and self._wanted <= PAGE_MAX:
+            return self._current([self._first_headers(plan, self._wanted)])
         walk = self._walk(plan, headers=False)
         self._walks.append(walk)
         steps = self._new(iter(walk.step, None), earlier)
         return self._with_sorted_ties(walk, steps) if plan.ties else steps
+
+    def _first_headers(self, plan: Plan, count: int) -> list[Document]:
+        arguments = self._compiled, self._order, 0, count, _budget(plan)
+        headers = self._collection._run(plan, *arguments, True)[0]
+        if headers is None:
+            raise IndexGone
+        return headers
 
     def _all_sorted(self, plan: Plan, earlier: list[IndexWalk]) -> Steps:
         sorter = self._sorter()
@@ -129,6 +139,9 @@ class Stream:
         sorter, added = self._sorter(), 0
         try:
             for documents in steps:
+                if not added and walk.is_between_ties and walk.is_sorted:
+                    yield documents
+                    continue
                 sorter.add(documents)
                 added += len(documents)
                 if walk.is_between_ties:
@@ -144,9 +157,8 @@ class Stream:
         return Sorter(self._collection, self._order, self._wanted, self._collection._workspace)
 
     def _walk(self, plan: Plan, headers: bool) -> IndexWalk:
-        budget = 0 if plan.fallback is None else walk_budget(plan.fallback.estimate)
         wanted = self._wanted if plan.ordered else None
-        return IndexWalk(self._collection, plan, self._compiled, wanted, budget, headers)
+        return IndexWalk(self._collection, plan, self._compiled, wanted, _budget(plan), headers)
 
     def _new(self, steps: Steps, earlier: list[IndexWalk]) -> Steps:
         """Omit the documents that earlier walks have returned."""
@@ -168,6 +180,10 @@ class Stream:
 
     def _current(self, steps: Iterable[list[Document]]) -> Steps:
         return current(self._collection, steps, self._compiled)
+
+
+def _budget(plan: Plan) -> int:
+    return 0 if plan.fallback is None else walk_budget(plan.fallback.estimate)
 
 
 def current(collection: EmbeddedQueries, steps: Iterable[list[Document]], filter: Filter) -> Steps:

@@ -18,7 +18,7 @@ from velocity.py.api.reads.paged_scan import PAGE_FIRST, PAGE_MAX, PagedScan
 from velocity.py.external.id_lookup import IdPlan, plan_by_id
 from velocity.py.external.primitives import Record, Storage
 from velocity.py.external.stage import check_sort
-from velocity.py.language.arguments import Sort
+from velocity.py.language.arguments import Sort, ending_with_id
 from velocity.py.language.expressions.sort import sort_key, sorted_first
 from velocity.py.language.id_field import ID, names_id
 
@@ -118,9 +118,10 @@ def find(
     stop = None if limit is None else min(skip + limit, sys.maxsize)
     found, scanned = matching(backend, collection, filter, by_id and order[0][1] < 0)
     if order and not (by_id and scanned):
+        total = ending_with_id(order)
 
         def key(record: Record) -> bytes:
-            return sort_key({**record.fields, ID: record.id}, order)
+            return sort_key({**record.fields, ID: record.id}, total)
 
         found = sorted_first(found, key, stop)
     documents = make_documents(islice(found, min(skip, sys.maxsize), stop))

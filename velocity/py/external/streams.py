@@ -15,7 +15,7 @@ from velocity._core.limits import held
 from velocity.py.external import reads
 from velocity.py.external.primitives import Record
 from velocity.py.external.stage import check_sort
-from velocity.py.language.arguments import Sort
+from velocity.py.language.arguments import Sort, ending_with_id
 from velocity.py.language.expressions.sort import sort_key
 from velocity.py.language.id_field import ID, names_id
 
@@ -56,6 +56,7 @@ def stream(
 
 def _sorted(found: Iterable[Record], order: Sort, stop: int | None) -> list[tuple[Any, ...]]:
     """Return the sort key, position, id and commit timestamp of the first `stop` records."""
+    order = ending_with_id(order)
     entries = (
         (sort_key({**each.fields, ID: each.id}, order), at, each.id, each.stamp)
         for at, each in enumerate(found)

@@ -4,7 +4,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from velocity._core.arguments import has_id_order
+from velocity._core.arguments import AnyTies, has_id_order
 from velocity._core.document import Document
 from velocity._core.errors import QueryError, SchemaError
 from velocity._core.foreign import Default, plain
@@ -12,6 +12,7 @@ from velocity._core.foreign import Default, plain
 Sort = tuple[tuple[str, int], ...]
 SortOrder = str | Sequence[str | tuple[str, int]] | Mapping[str, int] | None  # as users pass it
 
+SORT_FIELDS_MAX = 32  # as in eval/sort.h
 BRANCHES = frozenset({"$and", "$or", "$nor"})  # logical operators that combine filters
 # Matches every document, for a read that must not pay for the id order of an empty filter.
 ANY_ORDER: Mapping[str, Any] = {"$and": [{}]}
@@ -102,6 +103,22 @@ def sort_of(sort: Any) -> Sort:
             raise QueryError(f"sort has the field {path!r} more than once")
         seen.add(path)
     return fields
+
+
+def any_ties(sort: Any) -> AnyTies | None:
+    """Return the sort of a claim, as `find` accepts it."""
+    if sort is None:
+        return None
+    made = AnyTies(sort_of(sort))
+    made.given = sort
+    return made
+
+
+def ending_with_id(order: Sort) -> Sort:
+    """Return the order in which a sorted query returns its documents."""
+    if not order or len(order) >= SORT_FIELDS_MAX or any(path == "_id" for path, _ in order):
+        return order
+    return (*order, ("_id", 1))
 
 
 def effective_sort(filter: Any, sort: Any) -> Any:

@@ -23,6 +23,7 @@ from velocity.py.api.handles import CollectionHandle
 from velocity.py.api.methods import METHODS, Call, Method, Target
 from velocity.py.api.reads.cursor import Batch, Batches, checked_size
 from velocity.py.api.reads.paged_scan import PagedScan
+from velocity.py.language.arguments import any_ties
 from velocity.py.language.id_field import ID
 from velocity.py.language.upsert import equalities
 from velocity.py.records.enums import Consistency
@@ -278,7 +279,7 @@ class RpcBackend(Backend):
 def first_match(collection: Collection, filter: Any, sort: Any) -> Document | None:
     """Collection._first_match on an RpcBackend. `find_one` is faster, but can miss a match that
     moves within an index, which only the process that has the data can detect."""
-    found = collection.find_one(filter, sort=sort)
+    found = collection.find_one(filter, sort=any_ties(sort))
     if found is None:
         found = cast(RpcBackend, collection._backend).call("first_match", collection, filter, sort)
     return found
@@ -299,7 +300,6 @@ class RpcCollection(CollectionHandle):
     _backend: RpcBackend
     _documents: DocumentCalls
     _known_level: int | None = None  # constant, and read on first use
-    _first_match = first_match
     _native_types = False
 
     def __init__(self, backend: RpcBackend, name: str, number: int) -> None:
@@ -311,6 +311,13 @@ class RpcCollection(CollectionHandle):
         if self._known_level is None:
             self._known_level = int(self._backend.call("level", self))
         return self._known_level
+
+    def _first_match(self, filter: Filter, sort: Any) -> Document | None:
+        if sort is None:
+            return first_match(self, filter, sort)
+        # A message cannot have AnyTies, so `find_one` would read the whole tie.
+        found: Document | None = self._backend.call("first_match", self, filter, sort)
+        return found
 
     def _intercept(
         self,

@@ -74,13 +74,16 @@ class Field:
                 f"field {self.name!r}: a unique field cannot have a default, because only one "
                 "document could use it"
             )
-        codec = Codec(native_types=True)
-        check = SchemaCheck(codec, (False, [(self.name, _NUMBERS[self.type], True)]))
         try:
-            stored = codec.decode(check.fit(codec.encode({self.name: plain(self.default)})))
+            object.__setattr__(self, "default", self._stored(self.default))
         except SchemaError as error:
             raise SchemaError(f"invalid default: {error}") from None
-        object.__setattr__(self, "default", stored[self.name])
+
+    def _stored(self, value: Any) -> Any:
+        """Return what a write stores for a value. Raises SchemaError."""
+        codec = Codec(native_types=True)
+        check = SchemaCheck(codec, (False, [(self.name, _NUMBERS[self.type], True)]))
+        return codec.decode(check.fit(codec.encode({self.name: plain(value)})))[self.name]
 
     def to_dict(self) -> dict[str, Any]:
         """Return the field in the form that `Schema.from_dict` accepts, omitting unset options."""

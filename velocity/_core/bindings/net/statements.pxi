@@ -14,6 +14,7 @@ cdef extern from "serve/protocol/query_call.h" nogil:
         uint64_t limit
         uint32_t key_size, value_count
         uint8_t *key
+    bint query_call_writes(const query_call *call)
     bint query_call_read(const uint8_t *payload, size_t size, query_call *out)
 
 cdef extern from "serve/handlers/statements.h" nogil:
@@ -135,7 +136,7 @@ cdef class Statements:
             return
         try:
             if (query_shape_read(&shape, filter, COUNTING if call.verb == QUERY_COUNT else sort,
-                                 call.limit)
+                                 call.limit, query_call_writes(&call))
                     and shape.value_count == call.value_count):
                 for each in collection._shapes.get(query_shape_hash(&shape), ()):
                     if query_shape_equal(&shape, (<_Shape>each).parts):

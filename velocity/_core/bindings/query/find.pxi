@@ -54,13 +54,20 @@ cdef int sort_by_id(list documents) except -1:
         buffer_free(&unsorted)
 
 
+cdef inline bint read_shape(query_shape *shape, object filter, object sort, uint64_t limit,
+                            bint any_ties) except -1:
+    if type(sort) is not AnyTies:
+        return query_shape_read(shape, filter, sort, limit, any_ties)
+    return query_shape_read(shape, filter, sort.given, limit, True)
+
+
 cdef class QueryBase(QueryExecutor):
     """Adds the query entry points on which py/embedded/queries.py builds."""
     cdef dict _shapes           # shape hash -> tuple of _Shape
     cdef dict _selections      # selection_key -> _Selection
     # One entry, under the key None: (index version, the indexes that plans may use).
     cdef readonly dict _usable
-    cdef set _passed_operands  # see operands.pxi
+    cdef readonly set _passed  # of its Sampler; see operands.pxi
     cdef uint64_t _page_memory  # that of the workspace, or 0 until a page needs it
 
     def __cinit__(self, engine, name):
@@ -68,17 +75,18 @@ cdef class QueryBase(QueryExecutor):
         cdef QueryBase live = <QueryBase>self._live
         if live is None:
             self._shapes, self._selections, self._usable = {}, {}, {}
-            self._passed_operands = set()
+            self._passed = set()
         else:
             self._shapes, self._selections = live._shapes, live._selections
-            self._passed_operands = live._passed_operands
+            self._passed = live._passed
 
     def _inline_handle(self, kind, default):
         """Return an inline handle of class `kind`, which converts foreign values with `default`."""
         cdef _HandleOf of = _HandleOf.__new__(_HandleOf)
         of.collection = self
         cdef QueryBase handle = kind.__new__(kind, self._engine, of)
-        handle._shapes, handle._inline_default = self._shapes, default
+        handle._shapes, handle._passed = self._shapes, self._passed
+        handle._inline_default = default
         return handle
 
     def _shape(self, filter, sort, limit=1):
@@ -86,7 +94,7 @@ cdef class QueryBase(QueryExecutor):
         cdef query_shape read
         cdef _Shape shape = None
         try:
-            if query_shape_read(&read, filter, sort, UINT64_MAX if limit is None else limit):
+            if read_shape(&read, filter, sort, UINT64_MAX if limit is None else limit, False):
                 shape = _Shape.__new__(_Shape)
                 shape.parts, shape.hash = query_shape_parts(&read), query_shape_hash(&read)
                 shape.value_count = read.value_count
@@ -122,7 +130,7 @@ cdef class QueryBase(QueryExecutor):
 
     @cython.final
     cdef _Shape _cached_plan(self, object filter, object sort, uint64_t limit, query_shape *shape,
-                             bound_plan *b):
+                             bound_plan *b, bint any_ties=False):
         """Bind and return a current cached plan that suits the query, or return None.
 
         `limit` is UINT64_MAX for no limit. Cached plans differ between nodes, so they are not used
@@ -131,7 +139,7 @@ cdef class QueryBase(QueryExecutor):
         cdef _Shape cached
         if not self._shapes or (self.e.options.deterministic and clock_is_fixed()):
             return None
-        if not query_shape_read(shape, filter, sort, limit):
+        if not read_shape(shape, filter, sort, limit, any_ties):
             return None
         if shape.has_native and not names_native_types(self.c.names):
             return None  # the general path converts or rejects the value
@@ -277,7 +285,7 @@ cdef class QueryBase(QueryExecutor):
             return self._moved.count(filter, consistency=consistency)
         if filter is not None and type(filter) is not dict:
             filter = self._plain_filter(filter)
-        check_operands(self, filter)
+        filter = checked_operands(self, filter)
         if consistency is not None:
             self._check_level(consistency, False)
         if not filter:
@@ -330,7 +338,7 @@ cdef class QueryBase(QueryExecutor):
                           consistency=consistency)
         if has_moved(self):
             return self._moved.find_one(filter, sort=sort, fields=fields, consistency=consistency)
-        check_operands(self, filter)
+        filter = checked_operands(self, filter)
         if consistency is not None:
             self._check_level(consistency, False)
         if self.e.calls != NULL:
@@ -385,10 +393,9 @@ cdef class QueryBase(QueryExecutor):
         if has_moved(self):
             return self._moved.find(filter, sort=sort, limit=limit, offset=offset, fields=fields,
                                     consistency=consistency)
-        if ((type(limit) is int and not limit)
-                or (offset and type(sort) is not str and filter is not None)):
-            check_page(filter, sort, limit, offset)
-        check_operands(self, filter)
+        if offset and type(sort) is not str and filter is not None:
+            check_offset(filter, sort, offset)
+        filter = checked_operands(self, filter)
         if consistency is not None:
             self._check_level(consistency, False)
         if self.e.calls != NULL:
@@ -508,7 +515,7 @@ cdef class QueryBase(QueryExecutor):
         if type(update) is not dict:
             update = set_fields(update)
         check_filtered_write(filter, update)
-        check_operands(self, filter)
+        filter = checked_operands(self, filter)
         if consistency is not None:
             self._check_level(consistency, True)
         if self.e.calls != NULL:
@@ -540,7 +547,7 @@ cdef class QueryBase(QueryExecutor):
         bound_query_open(&a)
         buffer_borrow(&body, stack, BODY_STACK_BYTES)
         try:
-            cached = self._cached_plan(filter, sort, 1, &a.shape, &a.bound)
+            cached = self._cached_plan(filter, sort, 1, &a.shape, &a.bound, True)
             if cached is None or not cached.is_plain:
                 return None
             alive = cached.prepare(self, <dict>filter, 0, 1, &a)
@@ -696,6 +703,7 @@ cdef int walk_inline(QueryBase c, vel_query *q, vel_sort *order) except -1:
         if not status and order != NULL:
             sorted_size += q.records.size
             status = query_sort(q, order, &error)
+            sorted_size -= q.records.size
         if status:
             c._raise_query(status, &error)
         if not query_is_isolated(q):
@@ -711,10 +719,10 @@ cdef list run_inline(QueryBase c, vel_query *q, object order, uint64_t skip, uin
     if order is None:
         walk_inline(c, q, NULL)
         return c._found(q)
-    c._sort_open(&sorting, add_saturated(skip, limit))
+    sort_open(&sorting, c.c.names, add_saturated(skip, limit))
     try:
         sort_fields(&sorting, order)
         walk_inline(c, q, &sorting)
-        return c._sorted(&sorting, skip - q.passed, limit)
+        return c._page(q, &sorting, skip, limit)
     finally:
         sort_close(&sorting)

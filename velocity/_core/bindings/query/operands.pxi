@@ -1,11 +1,14 @@
-# Finds the operands for which a native collection is sampled (py/api/checks/operand_checks.py).
-# Included by engine.pyx.
+# Rejects operands that cannot be ids, and finds those that need the collection's schema or a sample
+# of its documents (py/api/checks/operand_checks.py). Included by engine.pyx.
 
 from datetime import date
+
+from cpython.number cimport PyIndex_Check
 
 DEF OPERAND_DEPTH_MAX = 16
 DEF OPERANDS_MAX = 256     # examined in one filter
 DEF EXACT_SCALE = 65536.0  # a float counts as exact if this multiple is an integer
+DEF DATE_LENGTH = 10
 
 cdef frozenset COMPARING = frozenset(
     "$and $or $nor $eq $ne $gt $gte $lt $lte $in $nin $all $not $elemMatch".split())
@@ -14,54 +17,127 @@ cdef dict DATE_ARGUMENTS = {"$dateAdd": "startDate", "$dateSubtract": "startDate
                             "$dateTrunc": "date"}
 
 
-cpdef set doubtful_operands(object filter):
-    cdef int left = OPERANDS_MAX
-    return add_operands(None, None, filter, 0, &left) if isinstance(filter, dict) else None
+cdef struct operand_search:
+    int left            # values that are still examined
+    bint native_types
+    bint in_expression  # where a schema converts nothing
 
 
-cdef set add_operands(set found, object path, object value, int depth, int *left):
-    cdef double scaled
-    left[0] -= 1
-    if depth > OPERAND_DEPTH_MAX or left[0] < 0 or isinstance(value, (str, int)):
+cpdef set doubtful_operands(object filter, bint native_types):
+    """Return the path and the kind of such operands, or None. Raises QueryError for an id."""
+    cdef operand_search s = operand_search(OPERANDS_MAX, native_types, False)
+    if not isinstance(filter, dict):
+        if filter is None or not isinstance(filter, Mapping):
+            return None
+        filter = dict(filter)
+    return add_operands(None, None, filter, 0, &s)
+
+
+cdef set add_operands(set found, object path, object value, int depth, operand_search *s):
+    s.left -= 1
+    if depth > OPERAND_DEPTH_MAX or s.left < 0 or isinstance(value, int):
         return found
-    kind = None
     if isinstance(value, dict):
         for name, item in (<dict>value).items():
-            if isinstance(item, (str, int)) or type(name) is not str:
+            if type(name) is not str:
                 continue
-            if name in COMPARING:
-                found = add_operands(found, path, item, depth + 1, left)
+            if path is None and is_id_field(<str>name):
+                check_id_operand(item, False, depth)
+            elif isinstance(item, int) or (isinstance(item, str) and not may_be_typed(item, s)):
+                continue
             elif not (<str>name).startswith("$"):
                 found = add_operands(found, name if path is None else f"{path}.{name}", item,
-                                     depth + 1, left)
-            elif name == "$expr":
-                found = add_compared(found, item, depth + 1, left)
+                                     depth + 1, s)
+            elif name in COMPARING:
+                found = add_operands(found, path, item, depth + 1, s)
+            elif name == "$expr" and s.native_types:
+                s.in_expression = True
+                found = add_compared(found, item, depth + 1, s)
+                s.in_expression = False
     elif isinstance(value, (list, tuple, set, frozenset)):
         for item in value:
-            if isinstance(item, str) or left[0] < 0:
+            found = add_operands(found, path, item, depth + 1, s)
+            if isinstance(item, str) or s.left < 0:
                 break
-            found = add_operands(found, path, item, depth + 1, left)
-    elif isinstance(value, float):
-        scaled = <double>value * EXACT_SCALE
-        if -1e18 < scaled < 1e18 and scaled != <double><int64_t>scaled:
-            kind = "inexact"
-    elif isinstance(value, date):
-        kind = "naive" if getattr(value, "tzinfo", None) is None else "aware"
-    if kind is not None and path is not None:
+    elif path is not None and (kind := operand_kind(path, value, s)) is not None:
         found = set() if found is None else found
         found.add((path, kind))
     return found
 
 
-cdef set add_compared(set found, object expression, int depth, int *left):
+cdef str operand_kind(str path, object value, const operand_search *s):
+    cdef double scaled
+    if isinstance(value, str):
+        return "text" if may_be_typed(value, s) and is_convertible(path, s) else None
+    if not s.native_types:
+        return None
+    if isinstance(value, float):
+        scaled = <double>value * EXACT_SCALE
+        if -1e18 < scaled < 1e18 and scaled != <double><int64_t>scaled:
+            return "float" if is_convertible(path, s) else "inexact"
+    elif isinstance(value, date):
+        return "naive" if getattr(value, "tzinfo", None) is None else "aware"
+    return None
+
+
+cdef inline bint is_convertible(str path, const operand_search *s) except -1:
+    return not s.in_expression and "." not in path
+
+
+cdef inline bint may_be_typed(object value, const operand_search *s) except -1:
+    """Whether a string starts like a date, or could be a decimal in a collection that has any."""
+    cdef str text = <str>value
+    cdef Py_ssize_t i, length = PyUnicode_GET_LENGTH(text)
+    cdef Py_UCS4 each
+    if length >= DATE_LENGTH and text[4] == u"-" and text[7] == u"-":
+        return True
+    if not s.native_types:
+        return False
+    for i in range(length):
+        each = text[i]
+        if not (u"0" <= each <= u"9" or each in u"+-.eE"):
+            return False
+    return True
+
+
+cdef inline bint is_id_field(str name) except -1:
+    return PyUnicode_GET_LENGTH(name) == 3 and name == "_id"
+
+
+cdef int check_id_operand(object value, bint takes_list, int depth) except -1:
+    """Values of other classes, such as patterns and UUIDs, can stand for strings."""
+    if isinstance(value, str) or depth > OPERAND_DEPTH_MAX:
+        return 0
+    if isinstance(value, dict) and has_dollar_name(<dict>value):
+        for name, item in (<dict>value).items():
+            if name in COMPARING:
+                check_id_operand(item, name in ("$in", "$nin", "$all"), depth + 1)
+    elif takes_list:  # the filter's compiler rejects anything else
+        for item in value if isinstance(value, (list, tuple, set, frozenset)) else ():
+            check_id_operand(item, False, depth + 1)
+    elif (value is None or PyIndex_Check(value)
+          or isinstance(value, (float, bytes, datetime, dict, list, tuple))):
+        remedy = "Use {'$in': ids}" if isinstance(value, (list, tuple)) else "Use str(id)"
+        reject(QueryError(f"an operand of '_id' must be a string, got {value!r:.80}. {remedy}"))
+    return 0
+
+
+cdef bint has_dollar_name(dict value) except -1:
+    for name in value:
+        if isinstance(name, str) and name.startswith("$"):
+            return True
+    return False
+
+
+cdef set add_compared(set found, object expression, int depth, operand_search *s):
     """Add the constants that an expression compares with fields."""
-    left[0] -= 1
-    if depth > OPERAND_DEPTH_MAX or left[0] < 0 or type(expression) is not dict:
+    s.left -= 1
+    if depth > OPERAND_DEPTH_MAX or s.left < 0 or type(expression) is not dict:
         return found
     for name, arguments in (<dict>expression).items():
         if name == "$and" or name == "$or" or name == "$not":
             for each in arguments if type(arguments) is list else [arguments]:
-                found = add_compared(found, each, depth + 1, left)
+                found = add_compared(found, each, depth + 1, s)
         elif name in COMPARING and type(arguments) is list and len(<list>arguments) == 2:
             field, value = innermost_date(arguments[0]), innermost_date(arguments[1])
             if is_field_path(value):
@@ -69,7 +145,7 @@ cdef set add_compared(set found, object expression, int depth, int *left):
             if type(value) is str and value == "$$NOW":
                 value = datetime.now(UTC)
             if is_field_path(field) and not isinstance(value, (dict, str, int)):
-                found = add_operands(found, (<str>field)[1:], value, depth + 1, left)
+                found = add_operands(found, (<str>field)[1:], value, depth + 1, s)
     return found
 
 
@@ -89,10 +165,9 @@ cdef object innermost_date(object expression):
     return expression
 
 
-cdef inline int check_operands(QueryBase c, object filter) except -1:
-    """Warn of operands that miss the sampled values. velocity.aio does that for inline handles."""
-    if names_native_types(c.c.names) and c._waiting is None:
-        found = doubtful_operands(filter)
-        if found is not None and not found <= c._passed_operands and c._check_operands(found):
-            c._passed_operands.update(found)
-    return 0
+cdef inline object checked_operands(QueryBase c, object filter):
+    """Return the filter with the operands that the schema converts. Raises QueryError."""
+    found = doubtful_operands(filter, names_native_types(c.c.names))
+    if found is None or found <= c._passed or not is_checked():
+        return filter
+    return c._checked_query(filter)

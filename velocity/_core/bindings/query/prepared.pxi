@@ -103,15 +103,21 @@ cdef class PreparedClaim:
                 query_close(&q)
                 buffer_free(&body)
         if self._only is not None:
-            if bound is None and self._listless is not None:
-                self._collection.find_one(self._listless, sort=self._sort)  # caches its plan
+            if bound is None:
+                self._cache_plan(self._filter)
+                self._cache_plan(self._listless)
             return False
         update = {**self._constants, **dict(zip(self._given, values)),
                   **dict.fromkeys(self._timed, time_decode_ns(now))}
         found = self._collection._claim(self._filter, update, self._sort, False, True)
-        if bound is None and found is not None and self._listless is not None:
-            self._collection.find_one(self._listless, sort=self._sort)  # caches its plan
+        if bound is None and found is not None:
+            self._cache_plan(self._listless)
         return found
+
+    cdef int _cache_plan(self, filter) except -1:
+        if filter is not None:
+            self._collection.find_one(filter, sort=self._collection._any_ties(self._sort))
+        return 0
 
     cdef bytes _encoded(self, dict fields):
         cdef vel_buffer body
@@ -166,7 +172,8 @@ cdef class PreparedClaim:
         cdef query_shape shape
         shape.part_count = shape.value_count = 0
         try:
-            made.cached = self._collection._cached_plan(filter, self._sort, 1, &shape, &made.b)
+            made.cached = self._collection._cached_plan(filter, self._sort, 1, &shape, &made.b,
+                                                        True)
             if made.cached is None or not made.cached.is_plain or not made.b.source_count:
                 return None
             made.b.budget = UINT64_MAX  # it depends on current counts, which the claim outlives

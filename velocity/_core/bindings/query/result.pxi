@@ -25,8 +25,7 @@ cdef extern from "Python.h":
     Py_ssize_t PyUnicode_GET_LENGTH(object text)
 
 cdef extern from "eval/sort.h" nogil:
-    void sort_open(vel_sort *s, const vel_names *names, uint64_t limit, uint64_t hash_seed,
-                   uint64_t hash_mask)
+    void sort_open(vel_sort *s, const vel_names *names, uint64_t limit)
     void sort_close(vel_sort *s)
     vel_status sort_add(vel_sort *s, const uint8_t *record, vel_error *error)
     vel_status sort_by(vel_sort *s, const uint8_t *dotted, size_t size, bint descending)
@@ -56,7 +55,8 @@ cdef extern from "python/pyquery.h":
         size_t item_count
         bint has_native
         PyObject **values
-    bint query_shape_read(query_shape *s, object filter, object sort, uint64_t limit)
+    bint query_shape_read(query_shape *s, object filter, object sort, uint64_t limit,
+                          bint any_ties)
     vel_status query_shape_keys(const void *shape, uint32_t position, vel_buffer *out)
     void query_shape_close(query_shape *s)
     uint32_t query_shape_hash(const query_shape *s)
@@ -109,6 +109,8 @@ cdef extern from "query/query.h" nogil:
                          uint64_t *count)
     vel_status query_ids_fault_in(vel_engine *e, vel_collection *c, const query_range *range,
                                   vel_error *error)
+    bint query_is_sorted(const vel_query *q)
+    uint64_t query_keep_page(vel_query *q)
     vel_status query_sort(vel_query *q, vel_sort *order, vel_error *error)
     vel_status query_choose(void *context, vel_write *write, vel_error *error)
     uint64_t collection_metadata_changes(const vel_collection *c)

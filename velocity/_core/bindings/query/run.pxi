@@ -148,6 +148,14 @@ cdef class QueryExecutor(ColumnsBase):
             offer_gil_at(i - skip)
         return documents
 
+    cdef list _page(self, vel_query *q, vel_sort *order, uint64_t skip, uint64_t limit,
+                    _HeaderSort headers=None):
+        """Return the result of a query that has passed its matches to `order`."""
+        if not query_is_sorted(q):
+            return self._sorted(order, skip - q.passed, limit, headers)
+        query_keep_page(q)
+        return self._found(q)
+
     cdef int _bind(self, vel_query *q, _Sources sources, object plan, Filter filter) except -1:
         """Set up a query from a plan."""
         query_clear(q)
@@ -162,9 +170,6 @@ cdef class QueryExecutor(ColumnsBase):
             q.filter = &filter.f
         q.limit = UINT64_MAX
         return 0
-
-    cdef void _sort_open(self, vel_sort *order, uint64_t limit) noexcept:
-        sort_open(order, self.c.names, limit, self.e.hash_seed, self.e.hash_mask)
 
     cdef bint _top_cached(self, Filter filter, vel_sort *order) except -1:
         """Find the top documents in cached columns. Return False if that is not possible."""
@@ -255,7 +260,7 @@ cdef class QueryExecutor(ColumnsBase):
             q.headers = headers
             self._walk(q, NULL)
             return self._found(q)
-        self._sort_open(&sorting, add_saturated(skip, limit))
+        sort_open(&sorting, self.c.names, add_saturated(skip, limit))
         try:
             kept = keep_headers(self, &sorting, self._workspace) if headers else None
             sort_fields(&sorting, order)
@@ -264,7 +269,7 @@ cdef class QueryExecutor(ColumnsBase):
                 q.documents_examined = sort_count(&sorting)
             else:
                 self._walk(q, &sorting)
-            return self._sorted(&sorting, skip - q.passed, limit, kept)
+            return self._page(q, &sorting, skip, limit, kept)
         finally:
             sort_close(&sorting)
 
@@ -279,7 +284,7 @@ cdef class QueryExecutor(ColumnsBase):
             self._scan_all(filter, skip, None if limit == UINT64_MAX else limit, documents, NULL,
                            &examined, headers)
             return documents, 0, examined
-        self._sort_open(&sorting, add_saturated(skip, limit))
+        sort_open(&sorting, self.c.names, add_saturated(skip, limit))
         try:
             kept = keep_headers(self, &sorting, self._workspace) if headers else None
             sort_fields(&sorting, order)

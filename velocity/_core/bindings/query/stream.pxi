@@ -64,6 +64,11 @@ cdef class IndexWalk:
         """Whether the matches so far precede all later ones in the sort order."""
         return self.q.done
 
+    @property
+    def is_sorted(self):
+        """Whether the matches since the walk was last between ties are in the sort order."""
+        return query_is_sorted(&self.q)
+
     def step(self):
         """Return the matches among the next entries, or None at the end. Raises IndexGone."""
         cdef vel_error error
@@ -189,7 +194,7 @@ cdef class Sorter:
 
     def __cinit__(self, QueryExecutor collection not None, order, wanted, workspace=None):
         self.collection = collection
-        collection._sort_open(&self.s, UINT64_MAX if wanted is None else wanted)
+        sort_open(&self.s, collection.c.names, UINT64_MAX if wanted is None else wanted)
         self.headers = keep_headers(collection, &self.s, workspace)
         sort_fields(&self.s, order)
 

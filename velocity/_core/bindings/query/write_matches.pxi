@@ -417,7 +417,7 @@ cdef object take_cached(QueryBase c, object filter, object sort):
     memset(&nothing, 0, sizeof(nothing))
     bound_query_open(&a)
     try:
-        cached = c._cached_plan(filter, sort, 1, &a.shape, &a.bound)
+        cached = c._cached_plan(filter, sort, 1, &a.shape, &a.bound, True)
         if cached is None or not cached.is_plain:
             return None
         alive = cached.prepare(c, <dict>filter, 0, 1, &a)
@@ -449,7 +449,7 @@ cdef class MatchWriter(QueryBase):
             if type(fields) is not dict:
                 fields = set_fields(fields)
             check_filtered_write(filter, fields)
-            check_operands(self, filter)
+            filter = checked_operands(self, filter)
             count = write_few(self, filter, fields, array_filters, limit, upsert)
             if count >= 0:
                 return count
@@ -462,7 +462,7 @@ cdef class MatchWriter(QueryBase):
         if (timeout is None and batch_size is None and is_ordinary_call(self, consistency)
                 and not has_moved(self)):
             check_filtered_write(filter)
-            check_operands(self, filter)
+            filter = checked_operands(self, filter)
             count = write_few(self, filter, None, None, limit)
             if count >= 0:
                 return count
@@ -480,7 +480,7 @@ cdef class MatchWriter(QueryBase):
         if (timeout is None and fields is None and is_ordinary_call(self, consistency)
                 and not has_moved(self)):
             check_filtered_write(filter)
-            check_operands(self, filter)
+            filter = checked_operands(self, filter)
             if (document := take_cached(self, filter, sort)) is not None:
                 return document
         return self._general_find_one_and_delete(filter, sort=sort, fields=fields,

@@ -62,14 +62,14 @@ static vel_status walk(execution *x, vel_sort *order) {
 /* Sort the matches, and put those after the offset into the query's records. */
 static vel_status walk_and_sort(execution *x) {
     const cached_plan *p = x->bound.plan;
-    const vel_engine *e = x->table->engine;
     uint64_t skip = x->call.offset, end = x->limit == UINT64_MAX ? UINT64_MAX : skip + x->limit;
     vel_sort order;
     vel_status status = VEL_OK;
-    sort_open(&order, x->collection->names, end, e->hash_seed, e->hash_mask);
+    sort_open(&order, x->collection->names, end);
     for (uint32_t i = 0; i < p->order_count && !status; i++)
         status = sort_by(&order, p->order[i].path, p->order[i].size, p->order[i].descending);
     if (!status) status = walk(x, &order);
+    if (!status && query_is_sorted(&x->query)) x->found.count = query_keep_page(&x->query);
     if (!status) status = sort_end(&order);
     uint64_t passed = x->query.passed;
     for (uint64_t i = skip - passed; !status && i < end - passed && i < sort_count(&order); i++) {

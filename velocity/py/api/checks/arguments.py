@@ -4,7 +4,7 @@ Each has the name of its method, and takes the collection's name first. It leave
 unknown arguments to the method.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from functools import wraps
 from typing import Any
 
@@ -14,9 +14,8 @@ from velocity._core.engine import (
     check_replacement,
     check_swap,
     check_update,
-    checked_operation,
 )
-from velocity._core.usage import check_ids, check_page, misplaced_arguments
+from velocity._core.usage import check_ids, check_offset, misplaced_arguments
 
 CHECKS: dict[str, Callable[..., None]] = {}
 _ABSENT: Any = {}  # a filter that the call lacks
@@ -84,8 +83,8 @@ def compare_and_swap(
 def find(collection: str, filter: Any = None, *misplaced: Any, **options: Any) -> None:
     if misplaced:
         raise misplaced_arguments()
-    if "limit" in options or "offset" in options:
-        check_page(filter, options.get("sort"), options.get("limit"), options.get("offset"))
+    if "offset" in options:
+        check_offset(filter, options.get("sort"), options["offset"])
 
 
 @_checks()
@@ -117,16 +116,6 @@ def update_where(
     collection: str, filter: Any = _ABSENT, fields: Any = None, *_: Any, **options: Any
 ) -> None:
     check_filtered_write(filter, fields)
-
-
-def checked_operations(operations: Any) -> Any:
-    """Check a list of operations or comparisons at once, and any other iterable as it is read."""
-    if isinstance(operations, (list, tuple)):
-        for operation in operations:
-            checked_operation(operation)
-    elif isinstance(operations, Iterable):
-        return map(checked_operation, operations)
-    return operations
 
 
 def takes_keywords[**P, T](method: Callable[P, T]) -> Callable[P, T]:

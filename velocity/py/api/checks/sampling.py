@@ -1,23 +1,25 @@
-"""Sampler: examines a few documents, to warn of queries that would silently miss some.
+"""Sampler: examines a few documents, to reject queries that would silently miss some.
 
 Each handle has one sampler, which the typed handles of that collection share.
-A check that passes is never repeated. One that fails or is inconclusive is repeated at its 2nd,
-4th, 8th, ... use, because the documents may have changed.
+A check that passes is not repeated. The documents may change, so one that fails is repeated at each
+use, and any other at its 2nd, 4th, 8th, ... use.
 """
 
 from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Callable, Iterator, Sequence
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple
 
-from velocity._core.errors import QueryError, UsageWarning
-from velocity._core.usage import advisory, warn_application
+from velocity._core.engine import WouldBlock
+from velocity._core.errors import QueryError
+from velocity._core.usage import advisory
 from velocity.py.language.arguments import ANY_ORDER
 
 if TYPE_CHECKING:
     from velocity._core.document import Document
     from velocity.py.api.collection import Collection
+    from velocity.py.schema.definition import Field
     from velocity.py.schema.places import Place
 
 SAMPLE_MAX = 100  # documents
@@ -26,9 +28,10 @@ CHECKS_MAX = 1024  # that a sampler remembers; it makes no further ones
 
 # A function and its hashable arguments. It is called with the collection and these arguments.
 Check = tuple[Any, ...]
-# Its result: None if it passed, INCONCLUSIVE, the text of a warning, or an error to raise.
-Finding = str | QueryError | None
-INCONCLUSIVE = ""
+# Its result: None if it passed, INCONCLUSIVE, an error to raise, or the field that converts
+# an operand.
+type Finding = Literal[False] | QueryError | Field | None
+INCONCLUSIVE: Final = False
 
 
 class Identity(NamedTuple):
@@ -54,7 +57,7 @@ class Sampler:
     """The findings for one collection. Concurrent calls may make the same check twice.
 
     Attributes:
-        passed: The checks that have passed.
+        passed: The checks that have passed. The core reads the operands among them.
         bindings: The last `BoundModel` of each of the database's collections, by name.
         by_model: The state of the checks of typed handles.
         parts: The latest partial reads of typed handles, by id (typed/origins.py).
@@ -62,62 +65,65 @@ class Sampler:
 
     __slots__ = ("_findings", "_uses", "bindings", "by_model", "parts", "passed")
 
-    def __init__(self, bindings: dict[str, BoundModel]) -> None:
-        self.passed: set[Check] = set()
+    def __init__(self, bindings: dict[str, BoundModel], passed: set[Check]) -> None:
+        self.passed = passed
         self.bindings = bindings
         self.by_model: dict[Any, Any] = {}
         self.parts: OrderedDict[str, Any] = OrderedDict()
         self._findings: dict[Check, Finding] = {}
         self._uses: dict[Check, int] = {}
 
-    def review(self, collection: Collection, checks: Sequence[Check]) -> None:
-        """Make the checks that are due, and report the findings of all."""
-        self.examine(collection, self.due(checks))
-        self.report(checks)
+    def review(
+        self, collection: Collection, checks: Sequence[Check], may_wait: bool = True
+    ) -> list[Finding]:
+        """Make the checks that are due, and return the findings of all, or raise one.
 
-    def due(self, checks: Sequence[Check]) -> list[Check]:
-        """Return the checks that must read documents."""
-        known, has_room = self._uses, len(self._uses) < CHECKS_MAX
-        return [
-            each
-            for each in checks
-            if each not in self.passed
-            and ((known[each] + 1).bit_count() == 1 if each in known else has_room)
-        ]
+        Unless it may wait, it raises WouldBlock instead of reading.
+        """
+        for check in filter(self._is_due, checks):
+            if not may_wait:
+                raise WouldBlock
+            self._examine(collection, check)
+        findings = [self._findings.get(check) for check in checks]
+        for check, finding in zip(checks, findings):
+            if isinstance(finding, QueryError):
+                raise QueryError.from_error(finding)
+            if finding is not None:
+                self._uses[check] += 1
+        return findings
 
-    def examine(self, collection: Collection, checks: Sequence[Check]) -> None:
-        for check in checks:
-            examine: Callable[..., Finding] = check[0]
-            finding: Finding = INCONCLUSIVE
-            with advisory():
-                finding = examine(collection, *check[1:])
-            self._uses.setdefault(check, 0)
-            self._findings[check] = finding
-            if finding is None:
-                self.passed.add(check)
+    def _is_due(self, check: Check) -> bool:
+        if check not in self._uses:
+            return check not in self.passed and len(self._uses) < CHECKS_MAX
+        if isinstance(self._findings.get(check), QueryError):
+            return True
+        return check not in self.passed and (self._uses[check] + 1).bit_count() == 1
 
-    def report(self, checks: Sequence[Check]) -> None:
-        for check in checks:
-            if (finding := self._findings.get(check)) is None:
-                continue
-            self._uses[check] += 1
-            try:
-                if isinstance(finding, QueryError):
-                    raise QueryError.from_error(finding)
-                if finding:
-                    warn_application(finding)
-            except QueryError, UsageWarning:
-                self._uses[check] = 0  # the caller may fix the documents, and try again
-                raise
+    def _examine(self, collection: Collection, check: Check) -> None:
+        examine: Callable[..., Finding] = check[0]
+        finding: Finding = INCONCLUSIVE
+        with advisory():
+            finding = examine(collection, *check[1:])
+        self._uses.setdefault(check, 0)
+        self._findings[check] = finding
+        if finding is None:
+            self.passed.add(check)
 
     def expire(self) -> None:
         """Make all checks that have not passed due."""
         self._uses.update(dict.fromkeys(list(self._uses), 0))
 
+    def forget(self) -> None:
+        """Make all checks due."""
+        self.passed.clear()
+        self.expire()
+
 
 def sampler_of(collection: Collection) -> Sampler:
     if not hasattr(collection, "_sampler"):
-        collection._sampler = Sampler(getattr(collection, "_bindings", {}))
+        collection._sampler = Sampler(
+            getattr(collection, "_bindings", {}), getattr(collection, "_passed", set())
+        )
     return collection._sampler
 
 

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from functools import wraps
+from itertools import repeat
 from typing import TYPE_CHECKING, Any
 
-from velocity._core.engine import doubtful_operands
-from velocity._core.usage import advisory, is_checked
+from velocity._core.engine import WouldBlock, checked_operation, doubtful_operands, needs_review
+from velocity._core.errors import NotFoundError, SchemaError
+from velocity._core.usage import advisory
 from velocity.py.api.checks.arguments import CHECKS
 from velocity.py.runtime.deferred import Deferred
 
@@ -35,19 +38,64 @@ def register_query(method: Callable[..., Any]) -> str | None:
     return None
 
 
-def argument_checks(handle: Any, query: Any) -> list[sampling.Check]:
-    """Return the open checks of a filter or a pipeline, without reading the database."""
-    checks = []
-    if isinstance(query, (list, tuple)) and query and isinstance(query[0], dict):
-        if bindings := getattr(handle, "_bindings", None):
-            stages = (each for each in query if isinstance(each, dict))
-            if not all(map(_JOINING.isdisjoint, stages)) and is_checked():
-                with advisory():
-                    checks = joins.open_checks(bindings, query, handle._native_types)
-        query = query[0].get("$match")
-    if handle._native_types and (operands := doubtful_operands(query)) and is_checked():
-        checks += operand_checks.open_checks(sampling.sampler_of(handle), operands)
-    return checks
+def checked_query(handle: Any, query: Any, may_wait: bool = True) -> Any:
+    """Return a filter or a pipeline, with the operands that the schema converts.
+
+    Raises:
+        QueryError: The query is a mistake.
+        WouldBlock: That takes a read, and the call may not wait or has an inline handle.
+    """
+    if not needs_review(handle, query):
+        return query
+    if (ordinary := getattr(handle, "_waiting", None)) is not None:
+        handle, may_wait = ordinary, False
+    if isinstance(query, (list, tuple)):
+        return _checked_pipeline(handle, query, may_wait)
+    operands = doubtful_operands(query, handle._native_types) or set()
+    return operand_checks.checked_operands(handle, query, operands, may_wait)
+
+
+def _checked_pipeline(handle: Any, stages: Sequence[Any], may_wait: bool) -> Any:
+    if bindings := getattr(handle, "_bindings", None):
+        if not all(_JOINING.isdisjoint(each) for each in stages if isinstance(each, dict)):
+            checks = []
+            with advisory():
+                checks = joins.open_checks(bindings, stages, handle._native_types)
+            sampling.sampler_of(handle).review(handle, checks, may_wait)
+    if isinstance(first := stages[0], dict) and isinstance(given := first.get("$match"), Mapping):
+        if (filter := checked_query(handle, given, may_wait)) is not given:
+            return [{**first, "$match": filter}, *stages[1:]]
+    return stages
+
+
+def checked_call(
+    handle: Any, name: str, args: tuple[Any, ...], kwargs: dict[str, Any], may_wait: bool = True
+) -> tuple[Any, ...]:
+    """Apply `checked_query` to a call of one of QUERIES. Return `args`, and update `kwargs`."""
+    position, keyword = QUERIES[name]
+    if position < len(args):
+        if (query := checked_query(handle, args[position], may_wait)) is not args[position]:
+            return *args[:position], query, *args[position + 1 :]
+    elif keyword in kwargs:
+        kwargs[keyword] = checked_query(handle, kwargs[keyword], may_wait)
+    return args
+
+
+def checked_operations(db: Any, operations: Any, may_wait: bool = True) -> Any:
+    """Check a list of operations or comparisons at once, and any other iterable as it is read."""
+
+    def with_checked_filter(operation: Any) -> Any:
+        if not may_wait:  # for the lookup
+            raise WouldBlock
+        with suppress(NotFoundError, SchemaError):  # the batch reports these with the position
+            filter = checked_query(db._handle(operation.collection), operation.filter)
+            return operation if filter is operation.filter else operation.__replace__(filter=filter)
+        return operation
+
+    if not isinstance(operations, Iterable) or isinstance(operations, (str, Mapping)):
+        return operations
+    checked = map(checked_operation, operations, repeat(with_checked_filter))
+    return list(checked) if isinstance(operations, (list, tuple)) else checked
 
 
 def query_of(name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
@@ -56,39 +104,36 @@ def query_of(name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
     return args[position] if position < len(args) else kwargs.get(keyword)
 
 
-def check_query(handle: Any, query: Any) -> None:
-    """Warn about a filter or a pipeline. This may read documents."""
-    if checks := argument_checks(handle, query):
-        sampling.sampler_of(handle).review(handle, checks)
-
-
-def check_operands(handle: Any, operands: set[tuple[str, str]]) -> bool:
-    """Like `check_query`, for the core's methods. Return True if these need no more checks."""
-    checks = operand_checks.open_checks(sampling.sampler_of(handle), operands)
-    if checks and is_checked():
-        handle._sampler.review(handle, checks)
-    return not checks
-
-
-def _check_query_in(transaction: Any, collection: Any, filter: Any) -> None:
-    """Like `check_query`, for the collection that has this name now."""
-    if doubtful_operands(filter) and is_checked():
-        # The call itself begins with these steps, so their errors are its own.
-        transaction._check_active()
-        check_query(transaction._handle(collection), filter)
-
-
 def checks_arguments[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     """Give a transaction's query the checks of Collection's."""
     name = function.__name__
     check = CHECKS.get(name)
+    run: Callable[..., T] = function
 
     @wraps(function)
-    def call(*args: P.args, **kwargs: P.kwargs) -> T:
+    def call(*args: Any, **kwargs: Any) -> T:
         if len(args) > 1:
             if check:
                 check(*args[1:], **kwargs)
-            _check_query_in(args[0], args[1], query_of(name, args[2:], kwargs))
-        return function(*args, **kwargs)
+            if doubtful_operands(query_of(name, args[2:], kwargs), True):
+                # The call itself begins with these steps, so their errors are its own.
+                args[0]._check_active()
+                args = *args[:2], *checked_call(args[0]._handle(args[1]), name, args[2:], kwargs)
+        return run(*args, **kwargs)
 
     return call
+
+
+def changes_schema[**P](method: Callable[P, None]) -> Callable[P, None]:
+    """Make a handle repeat its checks after this method."""
+    run: Callable[..., None] = method
+
+    @wraps(method)
+    def call(handle: Any, /, *args: Any, **kwargs: Any) -> None:
+        try:
+            run(handle, *args, **kwargs)
+        finally:
+            sampling.sampler_of(handle).forget()
+
+    wrapper: Callable[..., None] = call
+    return wrapper

@@ -60,7 +60,7 @@ class CollectionFilteredWrites(CollectionDefinition):
             filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. `{}` matches all
                 documents.
             update: The fields to merge, update operators or a pipeline, as for `update`.
-            sort: The sort order, as for `find`.
+            sort: The sort order, as for `find`, except that the id does not break ties.
             upsert: If no document matches, insert one built from the filter's equality conditions
                 and the update.
             return_new: Return the document as it is after the update. If False, return it as it was
@@ -110,7 +110,7 @@ class CollectionFilteredWrites(CollectionDefinition):
         Args:
             filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. `{}` matches all
                 documents.
-            sort: The sort order, as for `find`.
+            sort: The sort order, as for `find`, except that the id does not break ties.
             fields: The fields to return, as for `find_one_and_update`.
             consistency: The consistency level of this write. If given, it must be the collection's.
             timeout: The time limit of this call, in seconds. None means no limit.

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import ConsistencyError, SchemaError
 from velocity._core.suggestions import similar
+from velocity.py.api.checks.usage import changes_schema
 from velocity.py.api.interface import QueryExecutor
 from velocity.py.api.methods import intercepted
 from velocity.py.records.enums import Consistency, choices
@@ -63,6 +64,7 @@ class CollectionDefinition(QueryExecutor):
         """A copy of the collection's schema, or None. Use `evolve` to change it."""
         return self._backend.schema(self)
 
+    @changes_schema
     @intercepted
     def evolve(self: Collection, new_schema: Schema | Mapping[str, Any] | None) -> None:
         """Change the collection's schema, while it stays in use.

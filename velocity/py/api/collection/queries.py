@@ -95,10 +95,10 @@ class CollectionQueries(CollectionDefinition):
             filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
                 documents.
             sort: A path such as `"age"`, or `"-age"` for descending order, or a list of them. Pairs
-                such as `[("age", -1)]` are also accepted. Without a sort, the order is by id if
-                there is no filter, and otherwise unspecified.
+                such as `[("age", -1)]` are also accepted. The id breaks ties. Without a sort, the
+                order is by id if there is no filter, and otherwise unspecified.
             limit: The maximum number of documents to return. None means no limit.
-            offset: The number of matching documents to skip.
+            offset: The number of matching documents to skip. With a filter, it requires a sort.
             fields: A list of paths to return, a list of paths with a leading `-` to omit, or a
                 MongoDB projection. None returns all fields.
             consistency: The consistency level of this read: the collection's (the default) or a

@@ -28,6 +28,7 @@ from velocity.py.language.id_field import ID
 
 OTHERS = {"state": {"$in": OTHER_STATES}}
 SUMMARIZING_STAGES = {"$count", "$group", "$sortByCount"}
+SLICING_STAGES = ("$skip", "$limit", "$facet")
 JOB_ONLY_FIELDS = ("body", "priority", "key", "attempts", "worker", "result", "error")
 
 
@@ -171,7 +172,16 @@ def _pipeline(jobs: Collection, pipeline: Any) -> Any:
         case _:
             filter = {}
     is_summary = bool(stages) and _summarizes(stages[0])
+    if not filter and _pages_in_id_order(stages):
+        stages.insert(0, {"$sort": {ID: 1}})
     return [{"$match": _only_jobs(jobs, filter, is_summary)}, *stages]
+
+
+def _pages_in_id_order(stages: list[Any]) -> bool:
+    """Whether a pipeline without a filter can select by position before it changes the order."""
+    names = (name for stage in stages if isinstance(stage, Mapping) for name in stage)
+    deciding = (name for name in names if name in (*SLICING_STAGES, "$sort", *SUMMARIZING_STAGES))
+    return next(deciding, None) in SLICING_STAGES
 
 
 def _summarizes(stage: Any) -> bool:

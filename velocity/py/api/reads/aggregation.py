@@ -22,6 +22,7 @@ from velocity._core.codec import Codec
 from velocity._core.engine import pipeline_shape, unshared
 from velocity._core.errors import MemoryLimitError, NotFoundError, QueryError, VelocityError
 from velocity._core.limits import Limits, budget, held_list
+from velocity._core.usage import unchecked
 from velocity.py.api.reads.pipeline_operands import plain_pipeline
 from velocity.py.language.aggregate.equality_join import INDEX_LOOKUP_COST
 from velocity.py.language.aggregate.group import Group, SortByCount
@@ -198,7 +199,7 @@ class _Collections:
                 return found
             memory = self.workspace.memory
             with nullcontext() if memory == inf else Limits(memory=int(memory)):
-                return list(collection.find(filter))
+                return list(unchecked(collection.find, filter))
         except NotFoundError:
             return []
         except MemoryLimitError:
@@ -375,7 +376,7 @@ class PipelineInput:
         self.database = database
         self.stages = list(stages)  # those after the query
         self._match = _pop_match(self.stages)
-        self.order, self._skip, self._limit = _pop_sort_and_slice(self.stages)
+        self._order, self._skip, self._limit = _pop_sort_and_slice(self.stages)
         self.filter: Mapping[str, Any] = _ALL
         self.few: list[Document] | None = None  # all documents, if a cached plan found few
         self.is_lazy = True  # whether the reader of the output may stop early
@@ -389,7 +390,8 @@ class PipelineInput:
         stages = self.stages
         self.filter = filter = {} if self._match is None else self._match.filter.value
         self.skip, self.limit = skip, limit = self._skip.value, self._limit.value
-        self.is_sliced = bool(self.order or skip or limit is not None)
+        self.is_sliced = bool(self._order or skip or limit is not None)
+        self.order = self._order or (((ID, 1),) if self.is_sliced and not filter else ())
         self.is_in_id_order = not filter and not self.is_sliced
         try:
             if stages and type(stages[0]) is Count and not self.is_sliced:

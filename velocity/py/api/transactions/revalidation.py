@@ -238,7 +238,7 @@ class _Count:
 class _Find:
     """A page holds if its documents are unchanged, and its positions still have their sort keys.
 
-    Ties have no defined order, so a new match that ties with a document of the page is no conflict.
+    Without a sort all keys are equal, so a new match need not be a conflict.
     """
 
     def __init__(

@@ -57,8 +57,10 @@ from velocity.py.language.arguments import (
     SortOrder,
     checked_count,
     effective_sort,
+    ending_with_id,
     has_operators,
     id_range,
+    sort_of,
 )
 from velocity.py.language.id_field import ID
 from velocity.py.language.projections import part_of, projection_of
@@ -538,7 +540,7 @@ class Transaction:
             fields: The fields to return, as for `Collection.find`.
             timeout: The time limit of this call, in seconds. None means no limit.
         """
-        query = filter, effective_sort(filter, sort), limit, offset, fields
+        query = filter, _total_order(filter, sort), limit, offset, fields
         found = within(timeout, self._find, collection, *query, is_page=True)
         return as_parts(collection, fields, found)
 
@@ -626,7 +628,7 @@ class Transaction:
             fields: The fields to return, as for `Collection.find`.
             timeout: The time limit of this call, in seconds. None means no limit.
         """
-        sort = effective_sort(filter, sort)
+        sort = _total_order(filter, sort)
         found = within(timeout, self._find, collection, filter, sort, 1, 0, fields)
         return as_parts(collection, fields, next(iter(found), None))
 
@@ -869,3 +871,8 @@ def _for_caller(document: Document) -> Document:
     if document.created is not None:
         return document
     return Document(document.id, copied(document.to_dict()))._as_version(document.version)
+
+
+def _total_order(filter: Any, sort: SortOrder) -> SortOrder:
+    """The id is explicit, so that the buffered writes and the commit's checks use it too."""
+    return ending_with_id(sort_of(effective_sort(filter, sort)))

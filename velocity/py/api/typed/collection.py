@@ -32,7 +32,6 @@ from velocity._core.limits import within
 from velocity._core.reprs import lazy_repr
 from velocity.py.api.checks import paths
 from velocity.py.api.checks.arguments import takes_keywords
-from velocity.py.api.checks.usage import argument_checks
 from velocity.py.api.collection import (
     REQUIRED,
     Collection,
@@ -544,8 +543,7 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         if has_native(pipeline):  # a joined collection may store these operands in another form
             scope = dataclasses.replace(scope, is_native=self._is_native)
         stages = stored_pipeline(scope, pipeline)
-        checks = self._checks.of_query(paths.of_pipeline(stages))
-        self._review(checks + argument_checks(self._collection, stages))
+        self._review(self._checks.of_query(paths.of_pipeline(stages)))
         return stages
 
     def _is_native(self, name: str) -> bool:

@@ -22,8 +22,8 @@ from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.usage import PymongoRemedies, advisory, check_ids
 from velocity.py.api.checks import paths
 from velocity.py.api.checks.arguments import takes_keywords
-from velocity.py.api.checks.operand_checks import open_checks
 from velocity.py.api.checks.sampling import BoundModel, Check, identity_of, sampler_of
+from velocity.py.api.checks.usage import checked_query
 from velocity.py.api.collection import Collection, Filter, Level, Objects
 from velocity.py.api.methods import DefinitionChanges, Timeout
 from velocity.py.api.typed import defaults, origins
@@ -86,6 +86,7 @@ class TypedDocuments[T](PymongoRemedies):
         self._convert: Callable[[Document], T] = instance_reader(collection, binding)
         self._native_types = binding.form.native_types
         self._sampler = sampler_of(collection)
+        self._may_wait = True  # False in the copies that run on an event loop
         self._sampler.bindings[name] = BoundModel(identity_of(collection), binding.root)
         self._parts = self._sampler.parts
         self._marks_parts = bool(binding.version or binding.revision)
@@ -108,7 +109,7 @@ class TypedDocuments[T](PymongoRemedies):
 
     def _review(self, checks: list[Check]) -> None:
         """Make checks, which may read documents, and report their findings."""
-        self._sampler.review(self._collection, checks)
+        self._sampler.review(self._collection, checks, self._may_wait)
 
     def _check_paths(self, uses: Iterable[paths.Use]) -> None:
         if checks := self._checks.of_query(uses):
@@ -216,10 +217,9 @@ class TypedDocuments[T](PymongoRemedies):
         stored = self._translations.filter(filter)
         if type(stored) is dict and not self._settled.issuperset(stored):
             self._check_paths(paths.of_filter(stored))
-        if self._native_types and (operands := doubtful_operands(stored)):
-            if checks := open_checks(self._sampler, operands):
-                self._review(checks)
-        return stored
+        if doubtful_operands(stored, self._native_types) is None:  # saves a call
+            return stored
+        return checked_query(self._collection, stored, self._may_wait)
 
     def _query(self, filter: Filter, sort: SortOrder, writes: bool = False) -> tuple[Any, Any]:
         order = sort

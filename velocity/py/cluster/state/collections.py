@@ -15,7 +15,7 @@ from velocity.py.api.writes.attempts import Attempts
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.embedded.planner.plan import Plan
 from velocity.py.external.id_lookup import plan_by_id
-from velocity.py.language.arguments import Sort
+from velocity.py.language.arguments import Sort, any_ties
 from velocity.py.language.conditions import has_document_operator
 from velocity.py.language.id_field import ID, names_id
 from velocity.py.values.clock import applied_time, is_applying
@@ -65,7 +65,7 @@ class ReplicaCollection(EmbeddedCollection):
         self, filter: Mapping[str, Any], order: Sort, limit: int | None
     ) -> list[Document]:
         """Run a query in the fastest way. Ties may be in another order on each node."""
-        return super()._query(filter, order, order, 0, limit)[0]
+        return super()._query(filter, any_ties(order), order, 0, limit)[0]
 
     def _planned(
         self, filter: Mapping[str, Any], order: Sort, skip: int, limit: int | None

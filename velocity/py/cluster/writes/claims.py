@@ -18,7 +18,7 @@ from velocity.py.cluster.state.operations import CLAIM
 from velocity.py.cluster.writes.contention import contended
 from velocity.py.cluster.writes.long_searches import LongSearchError, is_long_claim
 from velocity.py.cluster.writes.proposer import Proposer, named
-from velocity.py.language.arguments import sort_of
+from velocity.py.language.arguments import any_ties, sort_of
 from velocity.py.rpc.session import handle_of
 from velocity.py.wire.values import call_encoder
 
@@ -102,7 +102,7 @@ class Claims:
     ) -> list[Document]:
         in_flight = len(self._reserved.get(collection._number, ()))
         limit = min(int(self._window * (in_flight + 1)), MATCHES_MAX)
-        began = time.thread_time()
+        began, sort = time.thread_time(), any_ties(sort)
         matches: list[Document] = self._proposer.node.replica.reading(
             lambda db: (
                 handle_of(db, *named(collection)).find(filter, sort=sort, limit=limit).documents

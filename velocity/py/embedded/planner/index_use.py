@@ -15,7 +15,7 @@ once.
 """
 
 from collections.abc import Sequence
-from itertools import product
+from itertools import product, takewhile
 
 from velocity._core.engine import AFTER, MERGED_MAX, RANGES_MAX, IdIndex, Index
 from velocity.py.embedded.planner.index_bounds import Range, disjoint, range_of, value_key
@@ -185,6 +185,8 @@ def _order_of(
             break  # it is unique
     if not left:
         return False, 0, 0, None
+    if left[0][0] == ID and sort[0][0] in constants:  # all matches form one tie
+        left[:0] = [*takewhile(lambda field: field[0] in constants, fields)][-1:]
     if left[0][0] not in scalars:
         return None
     start = [path for path, _ in fields].index(left[0][0])

@@ -362,7 +362,7 @@ def _cost(use: IndexUse, entries: int, share: float, wanted: int | None) -> floa
         cost += examined * COST_MERGE * log2(max(ranges, 2)) + COST_SEEK * ranges * (
             examined // SLICE
         )
-    if use.ties:
+    if use.ties and not use.ties[2]:  # ties by id are mostly single, or found among the ids
         cost += examined * share * COST_TIE
     if not use.ordered:
         cost += entries * share * COST_SORT
@@ -401,7 +401,7 @@ def _reason(plan: Plan, considered: int, sort: Sort) -> str:
         how += ", and the results are sorted in memory"
     elif sort:
         how += " and the sort" if plan.covered else ", and the index covers the sort"
-    if plan.ties:
+    if plan.ties and not plan.ties[2]:
         how += " except for ties"
     first = plan.sources[0]
     merged = f" ({len(first.ranges)} ranges merged)" if first.merged and first.ranges else ""

@@ -15,6 +15,7 @@ from velocity.py.language.aggregate.stages import checked_count
 from velocity.py.language.decimal_math import comparable, is_numeric
 from velocity.py.language.expressions.accumulators import Accumulated, compile_accumulator
 from velocity.py.language.expressions.registry import Scope
+from velocity.py.language.expressions.sort import sort_key
 from velocity.py.language.expressions.states import AddToSet, State
 from velocity.py.language.expressions.values import (
     MISSING,
@@ -122,7 +123,7 @@ class Group:
 
 @stage("$sortByCount", "expression")
 class SortByCount:
-    """`{_id, count}` per distinct value, most frequent first."""
+    """`{_id, count}` per distinct value, most frequent first, with ties by `_id`."""
 
     def __init__(self, context: Context, spec: Any) -> None:
         if not isinstance(spec, Mapping) and not (isinstance(spec, str) and spec.startswith("$")):
@@ -130,7 +131,7 @@ class SortByCount:
         self.group = Group(context, {"_id": spec, "count": {"$sum": 1}})
 
     def result(self, groups: Iterable[Fields]) -> list[Fields]:
-        return in_order(groups, lambda each: -each["count"])
+        return in_order(groups, lambda each: sort_key(each, (("count", -1), ("_id", 1))))
 
     def __call__(self, documents: Iterable[Fields]) -> list[Fields]:
         return self.result(self.group(documents))

@@ -16,6 +16,7 @@ from velocity._core.errors import (
 )
 from velocity._core.limits import check, checked, held, unlimited
 from velocity._core.suggestions import similar
+from velocity._core.usage import unchecked
 from velocity.py.language.aggregate.lookup import other_collection
 from velocity.py.language.aggregate.registry import (
     Context,
@@ -286,8 +287,8 @@ class Merge:
 
     def _match(self, collection: Target, filter: Fields) -> Document | None:
         if self._takes_any_match:
-            return collection.find_one(filter)
-        found = collection.find(filter, limit=2).documents
+            return unchecked(collection.find_one, filter)
+        found = unchecked(collection.find, filter, limit=2).documents
         if len(found) > 1:
             self._context.fail(
                 f"on must identify one document, got a row that matches {found[0].id!r:.80} and "

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from velocity._core.errors import QueryError
 from velocity._core.filter import Filter
 from velocity.py.language.aggregate.registry import Context, Stage, source_of, stage
+from velocity.py.language.arguments import ending_with_id
 from velocity.py.language.expressions.registry import Expression, Scope
 from velocity.py.language.expressions.sort import Sort
 from velocity.py.language.expressions.values import (
@@ -106,12 +107,13 @@ class Skip:
 
 @stage("$sort", "{path: 1 or -1, ...}")
 class SortStage:
-    """Sorts documents. A list sorts by its minimum, or by its maximum if descending."""
+    """Sorts documents, with ties by `_id`. A list sorts by its minimum, or by its maximum if
+    descending."""
 
     def __init__(self, context: Context, spec: Any) -> None:
         assert context.database is not None  # this stage is not allowed in updates
-        self._database, self._sort = context.database, Sort(context.location, spec)
-        self.order = self._sort.order
+        self._database, self.order = context.database, Sort(context.location, spec).order
+        self._sort = Sort(context.location, dict(ending_with_id(self.order)))
         self.page: tuple[Skip, Limit] | None = None  # the stages that follow it
 
     def __call__(self, documents: Iterable[Fields], limit: int | None = None) -> Iterable[Fields]:

@@ -5,6 +5,7 @@ from datetime import date
 from typing import Any
 
 from velocity.py.language.arguments import BRANCHES
+from velocity.py.language.id_field import ID
 from velocity.py.mongodb.expressions.code import Code, guarded, has_type, op
 from velocity.py.mongodb.expressions.dates import matches
 from velocity.py.mongodb.expressions.logic import sortable
@@ -94,13 +95,14 @@ def _exact(translation: Translation) -> Stored:
 
 
 def sort(flow: Flow, spec: Mapping[str, Any]) -> None:
-    """The sort is stable, so the previous order breaks its ties."""
+    """The id breaks ties, and then the previous order."""
+    has_source_id = ID in flow.order
     fields, order = {}, {}
-    for key, direction in sort_keys(flow, spec):
+    for key, direction in sort_keys(flow, spec if has_source_id or ID in spec else {**spec, ID: 1}):
         fields[name := flow.new_path()] = key
         order[name] = direction
     flow.compute(fields)
-    flow.reorder(order | flow.order)
+    flow.reorder(order | ({ID: 1} if has_source_id else {}) | flow.order)
 
 
 def sort_keys(flow: Flow, spec: Mapping[str, Any]) -> list[tuple[Code, int]]:

@@ -5,8 +5,9 @@ from collections.abc import Iterator
 from itertools import accumulate
 from typing import Any
 
+from velocity._core.arguments import AnyTies
 from velocity.py.external.primitives import Record
-from velocity.py.language.arguments import Sort
+from velocity.py.language.arguments import Sort, ending_with_id
 from velocity.py.language.expressions.sort import sort_key
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb.client.errors import AMBIGUOUS_POSITION
@@ -31,9 +32,11 @@ def up_to_id(order: Sort) -> Sort:
 def with_tie_breakers(order: Sort, query: Stored, definition: Definition) -> Sort:
     """Extend an order, so that all pages of a query arrange equal documents in the same way.
 
-    If an index provides the order, its remaining keys follow, so that it still does. Otherwise the
-    id follows.
+    A sort ends with the id. For a claim or an unsorted query, the remaining keys of an index that
+    provides the order come before it, so that the index still does.
     """
+    if order and type(order) is not AnyTies:
+        return ending_with_id(order)
     if any(path == ID for path, _ in order):
         return order
     indexes = () if ID in query else [stored for _, stored in definition.stored_indexes]

@@ -13,6 +13,7 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
 
+from velocity._core.arguments import AnyTies
 from velocity._core.document import Document
 from velocity._core.engine import make_documents
 from velocity._core.filter import Filter
@@ -74,7 +75,7 @@ def take(
     """Delete the first match and return it, or return None if there is no match."""
     if writes.rules.definition.unique_indexes:
         raise Unsuitable
-    if not (found := queries.Query(writes.source, filter, order, 0, 1, projection).find()):
+    if not (found := queries.Query(writes.source, filter, AnyTies(order), 0, 1, projection).find()):
         return None
     if not writes.delete(found[0].id, found[0].stamp):
         raise LostError(found[0].id)
@@ -118,7 +119,9 @@ def _claim_candidate(
 ) -> Modified | None:
     """A candidate that no longer matches is skipped. One that has changed but still matches may
     have any place in the order, so the search must be repeated."""
-    found = queries.Query(writes.source, filter, order, 0, candidates, Projection(())).find()
+    found = queries.Query(
+        writes.source, filter, AnyTies(order), 0, candidates, Projection(())
+    ).find()
     if not found:
         return None
     for record in found:

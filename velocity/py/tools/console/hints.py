@@ -3,7 +3,7 @@
 The console and the command line show them. They are based on a sample of the documents.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from datetime import date, datetime
 from decimal import Decimal
 from typing import Any
@@ -20,41 +20,35 @@ _COMPARING = frozenset(
     ("$and", "$or", "$nor", "$not", "$elemMatch", "$all", "$in", "$nin", "$eq", "$ne", "$gt",
      "$gte", "$lt", "$lte")
 )  # fmt: skip
-_NAIVE, _AWARE = "a date or a datetime without an offset", "a datetime with an offset"
-# For each kind of operand, the kinds of stored values that it is written for by mistake.
-_MISTAKEN = {
-    "a float": ("a decimal",),
-    "a string": ("a decimal", _NAIVE, _AWARE),
-    _NAIVE: (_AWARE,),
-    _AWARE: (_NAIVE,),
-}
+_TYPES = {Decimal: "a decimal", date: "a date", datetime: "a datetime"}  # that JSON lacks
 
 
 def hints(collection: Collection, filter: Mapping[str, Any], sort: Sequence[str] = ()) -> list[str]:
     """Return a message for each likely mistake."""
     leaves = list(_leaves(filter))
     uses_id = "id" in sort or "-id" in sort or any(path == "id" for path, _ in leaves)
-    doubtful = [(path, _kind(value)) for path, value in leaves if _is_doubtful(value)]
-    operands = dict.fromkeys(doubtful if collection.native_types else ())
-    if not uses_id and not operands:
+    texts = [path for path, value in leaves if type(value) is str and collection.native_types]
+    if not uses_id and not texts:
         return []
-    names = {"id", *(path.partition(".")[0] for path, _ in operands)}
-    sample = []
+    names = {"id", *(path.partition(".")[0] for path in texts)}
+    sample: list[Any] = []
+    converted: Container[str] = ()
     with advisory():
         found = collection.find(ANY_ORDER, limit=SAMPLE, fields=list(names))
-        sample = [each.fields for each in found]
+        sample, converted = [each.fields for each in found], collection.schema or ()
     lacks_id = uses_id and sample and not any("id" in fields for fields in sample)
-    return [*([ID_HINT] if lacks_id else []), *_mismatches(operands, sample)]
+    paths = dict.fromkeys(path for path in texts if path not in converted)
+    return [*([ID_HINT] if lacks_id else []), *_mismatches(paths, sample)]
 
 
-def _mismatches(operands: Iterable[tuple[str, str]], sample: list[Any]) -> Iterator[str]:
-    stored = {(path, _kind(value)): value for path, value in _leaves(sample)}
-    for path, given in operands:
-        kind = next((each for each in _MISTAKEN[given] if (path, each) in stored), None)
-        if kind is not None and (path, given) not in stored:
+def _mismatches(paths: Iterable[str], sample: list[Any]) -> Iterator[str]:
+    stored = {(path, type(value)): value for path, value in _leaves(sample)}
+    for path in paths:
+        kind = next((each for each in _TYPES if (path, each) in stored), None)
+        if kind is not None and (path, str) not in stored:
             yield (
-                f"{path!r:.80} holds {kind}, but is compared with {given}. Write the value in the "
-                f"form {dump_json(stored[path, kind])}"
+                f"{path!r:.80} holds {_TYPES[kind]}, but is compared with a string. Write the "
+                f"value in the form {dump_json(stored[path, kind])}"
             )
 
 
@@ -73,16 +67,3 @@ def _leaves(root: Any) -> Iterator[tuple[str, Any]]:
                     pending.append((f"{path}.{name}" if path else name, item))
         else:
             yield path, value
-
-
-def _is_doubtful(operand: Any) -> bool:
-    """A float such as 0.5 equals the decimal with its digits."""
-    if isinstance(operand, float):
-        return Decimal(repr(operand)) != operand
-    return _kind(operand) in _MISTAKEN
-
-
-def _kind(value: Any) -> str:
-    if isinstance(value, date):
-        return _AWARE if isinstance(value, datetime) and value.tzinfo else _NAIVE
-    return {Decimal: "a decimal", float: "a float", str: "a string"}.get(type(value), "")

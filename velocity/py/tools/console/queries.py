@@ -33,8 +33,6 @@ LARGE_DOCUMENTS = 8  # this many fit in that memory, whatever their size
 
 Plan = dict[str, Any]
 
-SORTED_MAX = 5_000  # index entries that are cheap to sort for each page
-
 
 def _query(request: Request) -> tuple[Collection, dict[str, Any]]:
     name = request.parameters.get("collection", "")
@@ -64,7 +62,8 @@ def documents(request: Request) -> Response:
     collection, filter = _query(request)
     sort = [each.strip() for each in request.parameters.get("sort", "").split(",") if each.strip()]
     limit, offset = min(request.integer("limit", 50), DOCUMENTS_MAX), request.integer("offset", 0)
-    sort, plan = _planned(request, collection, filter, sort, limit + 1, offset)
+    sort = sort or [ID]  # any page may be followed by another
+    plan = _plan(request, collection, filter, sort=sort, limit=limit + 1, offset=offset)
     began = time.perf_counter()
     query = filter, sort, limit, offset
     texts, more = _limits(request).run(_page, request.subject.access, collection, *query)
@@ -74,31 +73,12 @@ def documents(request: Request) -> Response:
     return Response(200, JSON, body.encode())
 
 
-def _planned(
-    request: Request, collection: Collection, filter: Any, sort: list[str], limit: int, offset: int
-) -> tuple[list[str], Plan | None]:
-    """Return a sort that keeps the pages stable, and the plan of the query with that sort."""
-
-    def explain(sort: list[str], limit: int, offset: int) -> Plan | None:
-        if request.db.capabilities.explain:
-            with suppress(MemoryLimitError):  # the page is then loaded in parts
-                plan: Plan = _limits(request).run(
-                    collection.explain, filter, sort=sort, limit=limit, offset=offset
-                )
-                return plan
-        return None
-
-    if (filter or sort) and request.subject.access is Access.STORAGE:
-        plan = explain(sort, limit, offset)
-        if plan is not None and "mongodb" in plan:  # it breaks ties in the order of an index
-            return sort, plan
-    elif filter or sort:
-        probe = explain(sort, 0, 0)  # reads no documents
-        if probe is not None and _follows_index(probe):
-            plan = explain(sort, limit, offset)
-            if plan is None or _follows_index(plan):
-                return sort, plan
-    return _with_id(sort), explain(_with_id(sort), limit, offset)
+def _plan(request: Request, collection: Collection, filter: Any, **page: Any) -> Plan | None:
+    if request.db.capabilities.explain:
+        with suppress(MemoryLimitError):  # the page is then loaded in parts
+            plan: Plan = _limits(request).run(collection.explain, filter, **page)
+            return plan
+    return None
 
 
 def _page(
@@ -128,20 +108,3 @@ def _texts(found: Iterable[Document], limit: int, taken: Wrappers) -> tuple[list
         texts.append(dump_json(with_metadata(document), taken=taken))
         size += len(texts[-1])
     return texts, False
-
-
-def _with_id(sort: list[str]) -> list[str]:
-    """Return the sort with the id as its tiebreaker."""
-    return sort if ID in sort or f"-{ID}" in sort else [*sort, ID]
-
-
-def _follows_index(plan: Plan) -> bool:
-    """Return whether a query with this plan returns its documents in the order of an index.
-
-    Writes can change the planner's choice among several indexes, so their order is used only where
-    sorting is expensive.
-    """
-    if plan["plan"] != "index" or plan["order"] == "sort":
-        return False
-    entries = [each["entries"] for each in plan["candidates"] if each["plan"] == "index"]
-    return len(entries) == 1 or min(entries) > SORTED_MAX

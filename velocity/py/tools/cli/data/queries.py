@@ -19,7 +19,6 @@ from velocity.py.tools.cli.common.options import (
     add_json,
     comma_separated,
 )
-from velocity.py.tools.cli.common.settings import warn
 from velocity.py.tools.cli.common.table import on_terminal
 from velocity.py.tools.cli.common.values import print_json, print_result, print_rows
 from velocity.py.tools.cli.common.writing import open_for_writing
@@ -32,10 +31,6 @@ from velocity.py.tools.formats.json_text import json_type
 
 TABLE_LIMIT = 100  # the default of --limit for a table
 FILTER_HELP = "MongoDB-style filter as JSON (default: all documents)"
-_UNSTABLE_PAGES = (
-    "the matches of a filter have no stable order, so pages with --offset can repeat and skip "
-    "documents. Pass a sort, such as --sort _id"
-)
 
 
 def add_commands(commands: Any) -> None:
@@ -72,7 +67,11 @@ def add_commands(commands: Any) -> None:
         help=f"maximum number of documents (by default {TABLE_LIMIT} in a table, otherwise all)",
     )
     parser.add_argument(
-        "--offset", type=int, metavar="N", default=0, help="skip the first N matches (default: 0)"
+        "--offset",
+        type=int,
+        metavar="N",
+        default=0,
+        help="skip the first N matches; a filter then requires --sort (default: 0)",
     )
     parser.add_argument(
         "--explain", action="store_true", help="print the query plan instead of the documents"
@@ -121,11 +120,10 @@ def run_find(options: argparse.Namespace) -> int:
         if options.explain:
             print_json(collection.explain(filter, sort=sort, limit=options.limit), indent=2)
             return 0
-        if options.offset and filter and not sort:
-            warn(options, _UNSTABLE_PAGES)
         if options.json or not on_terminal():
             read = collection.cursor if _streams(db) else collection.find
-            for document in read(filter, sort, options.limit, options.offset, fields):
+            page = {"sort": sort, "limit": options.limit, "offset": options.offset}
+            for document in read(filter, fields=fields, **page):
                 print_json(described(document, options.meta), native_types=collection.native_types)
             return 0
         limit = TABLE_LIMIT if options.limit is None else options.limit
