@@ -12,6 +12,7 @@ from velocity.py.tools.cli.common.settings import Settings
 from velocity.py.tools.cli.program import make_parser
 from velocity.py.tools.cli.serving.options import server_config
 
+TLS = "--tls-ca ca.pem --tls-cert n1.pem --tls-key n1.key"
 NODE = """
 data_dir = "data"
 [cluster]
@@ -50,11 +51,7 @@ def test_precedence_of_the_data_directory(flag, variable, file, monkeypatch, cap
     else:
         with pytest.raises(ConfigError, match="no data directory given"):
             serve_config(*arguments)
-    warnings = capsys.readouterr().err
-    assert ("'file' from f.toml is overridden by --data-dir" in warnings) == (file and flag)
-    assert ("'variable' from VELOCITY_DATA_DIR is overridden by f.toml" in warnings) == (
-        variable and file
-    )
+    assert capsys.readouterr().err == ""
 
 
 def test_a_config_file_leaves_the_other_defaults():
@@ -97,10 +94,9 @@ def test_settings_that_imply_a_mode(toml, mode):
         ('data_dir = ":memory:"',),
     ],
 )
-def test_memory_only_overrides_the_variable_with_a_warning(arguments, monkeypatch, capsys):
+def test_memory_only_overrides_the_variable(arguments, monkeypatch):
     monkeypatch.setenv("VELOCITY_DATA_DIR", "data")
     assert serve_config(*arguments).data_dir is None
-    assert "'data' from VELOCITY_DATA_DIR is overridden" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(
@@ -165,32 +161,34 @@ def test_an_error_names_the_file_only_if_the_setting_is_from_it():
 
 
 @pytest.mark.parametrize("toml", ['storage_mode = "memory-only"', 'data_dir = "data"'])
-def test_bench_uses_its_own_directory(toml, monkeypatch, capsys):
+def test_bench_uses_its_own_directory(toml, monkeypatch):
     monkeypatch.setenv("VELOCITY_DATA_DIR", "data")
     Path("f.toml").write_text(toml)
     assert main(["bench", "--documents", "5", "--config", "f.toml"]) == 0
-    assert ("is overridden" in capsys.readouterr().err) == ("data_dir" in toml)
     assert not Path("data").exists()
 
 
 @pytest.mark.parametrize(
-    "command",
-    [
-        "collections -d data --tls-ca ca.pem",
-        "collections --connect unix:data/velocity.sock --storage-mode hybrid",
-        "put -d data users a {} --storage-mode hybrid",
-    ],
+    ("command", "message"),
+    {
+        "put -d data users a {} --tls-ca ca.pem": "require --connect",
+        "put -d data users a {} --timeout 1": "--timeout requires --connect",
+        "put --connect unix:data/velocity.sock users a {} --storage-mode hybrid": "--data-dir",
+        "put -d data users a {} --storage-mode hybrid": "must be persistent",
+        f"put --connect velocity://./new users a {{}} {TLS}": "the address of a server",
+        f"serve -d new {TLS}": "do not apply to unix sockets",
+        "serve -d new --http-write": "require --http",
+        "serve -d new --http-token token.txt": "require --http",
+    }.items(),
 )
-def test_a_flag_without_effect_is_reported(command, capsys):
+def test_a_flag_that_cannot_apply_is_an_error(command, message, capsys):
     with (
         velocity.open("data", storage_mode="persistent") as db,
         velocity.serve(db, "unix:data/velocity.sock"),
     ):
-        assert main(command.split()) == 0
-    assert "no effect" in capsys.readouterr().err
-
-
-def test_a_variable_without_effect_is_reported(monkeypatch, capsys):
-    monkeypatch.setenv("VELOCITY_SYNC_WRITES", "1")
-    assert main(["put", "-d", "data", "users", "a", "{}"]) == 0
-    assert "VELOCITY_SYNC_WRITES has no effect" in capsys.readouterr().err
+        try:
+            code = main(command.split())
+        except SystemExit as exit:
+            code = exit.code
+        assert db.list_collections() == [] and not Path("new").exists()
+    assert code == 2 and message in capsys.readouterr().err

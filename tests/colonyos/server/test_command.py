@@ -56,8 +56,8 @@ def test_first_start_and_restart(tmp_path):
     with Server(directory, "--storage-mode=hybrid", COLONIES_SERVER_ID=Identity().id) as server:
         assert server.connect().call(owner, "getcolonies")[0]["name"] == COLONY
         log = server.stop()
-    assert f"COLONIES_SERVER_ID has no effect: the stored server id is {owner.id}" in log
-    assert "warning: in hybrid mode" not in log and "PRVKEY" not in log
+    assert server.ready["server_id"] == owner.id
+    assert "warning:" not in log and "PRVKEY" not in log
 
 
 @pytest.mark.slow

@@ -16,9 +16,8 @@ from velocity.py.tools.cli.admin import backup, cluster, maintenance, statistics
 from velocity.py.tools.cli.colonyos import commands as colonyos
 from velocity.py.tools.cli.common.arguments import Parser
 from velocity.py.tools.cli.common.groups import command_list
-from velocity.py.tools.cli.common.options import resolve_place, warn_of_unused_flags
+from velocity.py.tools.cli.common.options import check_database_flags, resolve_place
 from velocity.py.tools.cli.common.running import run_command
-from velocity.py.tools.cli.common.settings import warn_of_unread_variables
 from velocity.py.tools.cli.data import (
     collections,
     documents,
@@ -76,6 +75,7 @@ def _parse(parser: Parser, arguments: Sequence[str] | None) -> argparse.Namespac
         command = command.commands[options.action]
     try:
         resolve_place(options)
+        check_database_flags(options)
     except InputError as error:
         command.error(str(error))
     lacks_collection = options.command == "import" and options.collection is None
@@ -90,8 +90,6 @@ def _parse(parser: Parser, arguments: Sequence[str] | None) -> argparse.Namespac
         command.error(message)
     if options.data_dir is not None and "-d" not in command.options:
         command.error("this command takes no data directory")
-    warn_of_unused_flags(options)
-    warn_of_unread_variables(options)
     return options
 
 

@@ -27,7 +27,7 @@ from velocity.py.config.settings import Config
 from velocity.py.tls.certificates import HTTPSCertificate
 from velocity.py.tools.cli.colonyos.variables import read_certificate, read_server_id, read_settings
 from velocity.py.tools.cli.common.console import print_notice
-from velocity.py.tools.cli.common.settings import Settings, warn
+from velocity.py.tools.cli.common.settings import Settings
 from velocity.py.tools.cli.serving.options import server_config
 from velocity.py.tools.cli.serving.service import Service, open_service
 from velocity.py.tools.formats.errors import InputError
@@ -53,12 +53,6 @@ def run_server(options: argparse.Namespace) -> int:
         if (site := _open_site(service, key.parent, proposed_id)) is None:
             return service.run_until_shutdown()  # returns at once
         adapter, server_id, is_key_new = site
-        if proposed_id not in (None, server_id):
-            warn(
-                options,
-                f"COLONIES_SERVER_ID has no effect: the stored server id is {server_id}. "
-                "To change it, run `colonies server chid`",
-            )
         if files:
             service.db._backend.admin.monitor_certificate(files[0])
         metrics = ServerMetrics(adapter)

@@ -30,7 +30,7 @@ from velocity.py.tools.cli.common.options import (
     tls_of,
     token_of,
 )
-from velocity.py.tools.cli.common.settings import Settings, warn
+from velocity.py.tools.cli.common.settings import Settings
 from velocity.py.tools.console.attachment import NOT_SHARED, Attachment, check_exists
 from velocity.py.tools.formats.errors import InputError
 from velocity.py.wire.addresses import UNIX
@@ -65,7 +65,11 @@ def open_database(
         if db is None:
             raise
         if options.storage_mode not in (None, mode := db.config.storage_mode.value):
-            warn(options, f"--storage-mode has no effect: {path} is already open in {mode} mode")
+            db.close()
+            raise InputError(
+                f"--storage-mode must be {mode}, in which {path} is already open, got "
+                f"{options.storage_mode}. Omit the option"
+            ) from None
         return db
 
 
@@ -115,6 +119,8 @@ def connect_to(
         raise InputError("--connect and --data-dir cannot be used together")
     timeout = {} if options.timeout is None else {"timeout": options.timeout}
     if _DIRECTORY_URL.match(address):
+        if tls_of(options):
+            raise InputError("--tls-ca, --tls-cert and --tls-key require the address of a server")
         mode = {"read_only": True, "share": False} if read_only else {}
         unset = {name: each for name, each in defaults.items() if f"{name}=" not in address}
         return from_url(

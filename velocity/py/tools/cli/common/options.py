@@ -10,7 +10,7 @@ from velocity.py.api.connect import TOKEN_MAX
 from velocity.py.config.tls import TLSConfig
 from velocity.py.records.enums import StorageMode
 from velocity.py.tools.cli.common.arguments import Parser, one_of
-from velocity.py.tools.cli.common.settings import DATA_DIR_VARIABLE, Settings, warn
+from velocity.py.tools.cli.common.settings import DATA_DIR_VARIABLE, Settings
 from velocity.py.tools.console import redaction
 from velocity.py.tools.copying.endpoints import is_address
 from velocity.py.tools.formats.errors import InputError
@@ -236,16 +236,16 @@ def check_minimum(option: str, value: int, minimum: int) -> None:
         raise InputError(f"{option} must be at least {minimum}, got {value}")
 
 
-def warn_of_unused_flags(options: argparse.Namespace) -> None:
-    """Warn of the flags of add_database that do not apply to this invocation."""
+def check_database_flags(options: argparse.Namespace) -> None:
+    """Raise InputError for a flag of add_database that cannot apply to this invocation."""
     if not options.on_database or "connect" not in options:
         return
     is_remote = options.connect is not None or (
         options.data_dir is None and "connects" in options and os.environ.get(CONNECT_VARIABLE)
     )
     if not is_remote and (options.tls_ca or options.tls_cert or options.tls_key):
-        warn(options, "--tls-ca, --tls-cert and --tls-key have no effect without --connect")
+        raise InputError("--tls-ca, --tls-cert and --tls-key require --connect")
     if not is_remote and getattr(options, "timeout", None) is not None:
-        warn(options, "--timeout has no effect without --connect")
+        raise InputError("--timeout requires --connect. Omit it for a data directory")
     if options.storage_mode and is_remote:
-        warn(options, "--storage-mode has no effect with --connect")
+        raise InputError("--storage-mode requires --data-dir. Omit it with --connect")

@@ -40,8 +40,7 @@ def warn(options: argparse.Namespace, text: str) -> None:
 
 
 class Settings:
-    """The settings given to a command, each with its source. Overriding a setting prints a
-    warning, unless a flag overrides the environment."""
+    """The settings given to a command, each with its source."""
 
     def __init__(self, options: argparse.Namespace) -> None:
         """Read the environment, --config, --data-dir and --storage-mode."""
@@ -49,30 +48,21 @@ class Settings:
         self._given: dict[str, _Given] = {}
         if options.on_database and (directory := os.environ.get(DATA_DIR_VARIABLE)):
             redaction.register([directory])
-            self._set("data_dir", _Given(directory, _ENVIRONMENT, DATA_DIR_VARIABLE))
+            self._given["data_dir"] = _Given(directory, _ENVIRONMENT, DATA_DIR_VARIABLE)
         path = getattr(options, "config", None)
         if path is not None:
             for name, value in _flattened(read_settings(path)):
-                self._set(name, _Given(value, _FILE, path))
+                self._given[name] = _Given(value, _FILE, path)
         self.add_flag("data_dir", options.data_dir, "--data-dir")
         self.add_flag("storage_mode", options.storage_mode, "the command line")
 
     def add_flag(self, name: str, value: object, flag: str) -> None:
         """Apply a flag. Its value is None if it was not given."""
         if value is not None:
-            self._set(name, _Given(value, _FLAG, flag))
+            self._given[name] = _Given(value, _FLAG, flag)
 
-    def discard(self, name: str, overridden_by: str) -> None:
-        """Drop a setting, with a warning if it was given."""
-        if name in self._given:
-            value, _, source = self._given.pop(name)
-            warn(self._options, f"{name} {value!r} from {source} is overridden by {overridden_by}")
-
-    def _set(self, name: str, given: _Given) -> None:
-        old = self._given.get(name)
-        if old and _FILE in (old.precedence, given.precedence) and old.value != given.value:
-            self.discard(name, given.source)
-        self._given[name] = given
+    def discard(self, name: str) -> None:
+        self._given.pop(name, None)
 
     def get(self, name: str) -> Any:
         return self._given[name].value if name in self._given else None
@@ -128,16 +118,7 @@ class Settings:
                 f"data_dir {directory.value!r} from {directory.source} conflicts with "
                 f"memory-only mode from {mode.source}. Remove one of them"
             )
-        self.discard("data_dir", "memory-only mode")
         return None
-
-
-def warn_of_unread_variables(options: argparse.Namespace) -> None:
-    """Warn of environment variables that are named after a setting but do not set it."""
-    for name in _NAMES:
-        variable = f"VELOCITY_{name.upper()}"
-        if variable != DATA_DIR_VARIABLE and os.environ.get(variable):
-            warn(options, f"{variable} has no effect: only {DATA_DIR_VARIABLE} is read")
 
 
 def _flattened(table: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:

@@ -97,7 +97,7 @@ def _config(options: argparse.Namespace, directory: str) -> Config:
     """Return the user's settings, with the data directory replaced."""
     settings = Settings(options)
     settings.add_flag("sync_writes", options.sync_writes or None, "--sync-writes")
-    settings.discard("data_dir", "a temporary directory (see --dir)")
+    settings.discard("data_dir")
     mode = StorageMode.MEMORY_ONLY if settings.get("evict") else StorageMode.MEMORY_FIRST
     return settings.config(storage_mode=mode, data_dir=directory)
 
