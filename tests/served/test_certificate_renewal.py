@@ -23,7 +23,7 @@ OURS, THEIRS = authority("database", ROOT), authority("laptops", ROOT)
 
 def presented(address: str, tls: velocity.TLSConfig) -> bytes:
     """Return the certificate that a server presents to this client, which must accept it."""
-    port = int(address.rstrip("/").rpartition(":")[2])
+    port = int(address.partition("/#")[0].rpartition(":")[2])
     with (
         socket.create_connection((HOST, port), DEADLINE) as plain,
         tls.for_client().wrap_socket(plain, server_hostname=HOST) as secured,

@@ -2,15 +2,18 @@
 
 import http.client
 import json
+import logging
 import os
 from urllib.parse import urlencode, urlsplit
 
 import pytest
 
 import velocity
+from support.console import TOKEN, console, request
 from support.waiting import DEADLINE
 from velocity.py.tools.cli import main
 from velocity.py.tools.console import queries
+from velocity.py.tools.console.routes import ROUTES
 from velocity.py.tools.console.server import PageServer
 from velocity.py.wire.addresses import address_of
 
@@ -30,13 +33,13 @@ def db():
 
 @pytest.fixture(scope="module")
 def page(db):
-    with PageServer(db, address_of("127.0.0.1:0")) as page:
+    with console(db) as page:
         yield page
 
 
 def http_request(page, path, method="GET", **headers):
     """Return the status, headers and body of the response."""
-    at = urlsplit(page.url)
+    at, headers = urlsplit(page.url), {"Authorization": f"Bearer {TOKEN}"} | headers
     connection = http.client.HTTPConnection(at.hostname, at.port, timeout=DEADLINE)
     try:
         connection.request(
@@ -148,7 +151,7 @@ def test_only_the_files_of_the_console_are_served(page):
 @pytest.mark.parametrize("memory", [queries.MEMORY_MAX, 40_000_000])
 def test_large_documents_limit_the_page_size(monkeypatch, memory):
     monkeypatch.setattr(queries, "MEMORY_MAX", memory)
-    with velocity.open() as db, PageServer(db, address_of("127.0.0.1:0")) as page:
+    with velocity.open() as db, console(db) as page:
         db.create_collection("big").put_many((str(n), {"text": "x" * 3_000_000}) for n in range(20))
         _, found = data(page, "/documents", collection="big")
         assert len(found["documents"]) == 2 and found["more"]
@@ -175,9 +178,25 @@ def test_cross_site_requests_are_rejected(page):
     assert http_request(page, "/stats", Host="localhost:1")[0] == 200
 
 
+def test_a_console_without_a_token_generates_one(db, caplog):
+    caplog.set_level(logging.DEBUG, "velocity")
+    address = address_of("127.0.0.1:0")
+    with PageServer(db, address) as page, PageServer(db, address) as other:
+        token = page.sign_in_url.removeprefix(f"{page.url}#token=")
+        for path in ROUTES:
+            is_public = path in ("/health", "/metrics")
+            assert (http_request(page, path)[0] != 401) == is_public, path
+        assert request(page.url, "collections", None)[0] == 401
+        assert request(page.url, "collections", token)[0] == 200
+        assert request(other.url, "collections", token)[0] == 401
+        assert http_request(page, "/health", Host="other.example")[0] == 403
+    assert token not in caplog.text
+
+
 def test_token_is_required_for_data(db):
     with PageServer(db, address_of("127.0.0.1:0"), token="gehëim") as page:
-        assert http_request(page, "/")[0] == 200
+        assert http_request(page, "/")[0] == 200 and page.sign_in_url == page.url
+        assert http_request(page, "/metrics")[0] == 401
         status, headers, _ = http_request(page, "/stats")
         assert (status, headers["WWW-Authenticate"]) == (401, "Bearer")
         assert http_request(page, "/stats", Authorization="Bearer other")[0] == 401

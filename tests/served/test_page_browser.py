@@ -17,6 +17,8 @@ from support.waiting import DEADLINE, eventually
 from velocity import Grant
 from velocity._core.usage import unchecked
 from velocity.py.tools.console import queries, sampler
+from velocity.py.tools.console.server import PageServer
+from velocity.py.wire.addresses import address_of
 
 pytestmark = pytest.mark.skipif(CHROMIUM is None, reason="needs Chromium")
 
@@ -380,12 +382,28 @@ def test_every_view_fits_a_phone_and_names_its_controls(browser, url):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("is_open", [False, True])
+def test_the_printed_url_signs_in_and_leaves_no_token(browser, db, is_open):
+    with PageServer(db, address_of("127.0.0.1:0")) as page:
+        if is_open:
+            browser.open(page.url, token=None)
+            browser.until("document.activeElement.id === 'token'")
+            browser.call("Page.navigate", url=page.sign_in_url)
+        else:
+            browser.open(page.sign_in_url, token=None)
+        browser.until_text("#health", "Healthy")
+        assert browser.ask("location.href") == page.url
+        visited = browser.call("Page.getNavigationHistory")["entries"]
+        assert not any(page.generated_token in each["url"] for each in visited)
+
+
+@pytest.mark.slow
 def test_signing_in_with_a_limited_role(browser):
     grant = Grant("read-only", token_hashes=[hashed("gehëim")], collections=["jobs"])
     with velocity.open(access=[grant]) as db, console(db) as page:
         for name in ("jobs", "secrets"):
             db.create_collection(name)
-        browser.open(page.url)
+        browser.open(page.url, token=None)
         for token, selector, text in (
             ("guess", "#token-error", "Invalid"),
             ("gehëim", ".notice", "role"),

@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 import pytest
 
 import velocity
-from support.console import console, fetch, request
+from support.console import TOKEN, console, fetch, request
 from support.waiting import DEADLINE, receive
 from velocity.py.tools.console import connections
 from velocity.py.tools.console.server import PageServer
@@ -21,7 +21,10 @@ from velocity.py.wire.addresses import address_of
 
 CERTIFICATES = os.path.join(os.path.dirname(__file__), "certificates")
 SLOTS = 8
-LARGE = b"GET /documents?collection=large HTTP/1.1\r\nHost: localhost\r\n\r\n"
+LARGE = (
+    b"GET /documents?collection=large HTTP/1.1\r\nHost: localhost\r\n"
+    b"Authorization: Bearer %s\r\n\r\n" % TOKEN.encode()
+)
 HEALTH = b"GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n"
 
 

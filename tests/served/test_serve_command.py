@@ -14,6 +14,7 @@ import pytest
 
 import velocity
 from support.access import issue_certificates
+from support.console import fetch
 from support.processes.programs import Program
 from support.waiting import DEADLINE
 from velocity.py.tools.cli import main
@@ -85,6 +86,7 @@ def test_ready_message_as_json(tmp_path):
         "ready": True,
         "addresses": [f"unix:{tmp_path}/data/velocity.sock"],
         "page": None,
+        "page_token": None,
         "data_dir": str(tmp_path / "data"),
         "storage_mode": "persistent",
     }
@@ -106,9 +108,7 @@ def test_flags_override_the_config_file(tmp_path):
     )
     with serving("--config", "node.toml", "-d", "two", cwd=tmp_path) as (process, words):
         assert words[0] == "ready"
-        assert terminate(process)[2].endswith(
-            "is overridden by --data-dir\n" + stored_in(tmp_path / "two", "hybrid")
-        )
+        assert terminate(process)[2] == stored_in(tmp_path / "two", "hybrid")
     assert (tmp_path / "two" / "MANIFEST").exists()
     assert not (tmp_path / "one").exists()
 
@@ -128,8 +128,8 @@ def test_data_dir_variable_applies_with_a_config_file(tmp_path):
 
 def test_web_ui_url_is_printed_last(tmp_path):
     with serving("-d", "data", "--http", "127.0.0.1:0", cwd=tmp_path) as (process, (ready, _, url)):
-        with urlopen(f"{url}health", timeout=DEADLINE) as answer:
-            assert answer.status == 200
+        token = url.partition("/#token=")[2]
+        assert fetch(url, "health", None)["ok"] and fetch(url, "collections", token) == []
         assert terminate(process) == (0, "", stored_in(tmp_path / "data"))
 
 

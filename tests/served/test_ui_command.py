@@ -7,7 +7,7 @@ import ssl
 import subprocess
 import sys
 from contextlib import contextmanager
-from urllib.request import urlopen
+from urllib.request import Request, urlopen
 
 import pytest
 
@@ -199,7 +199,9 @@ def test_the_console_over_https(tmp_path):
     flags = "--http=127.0.0.1:0", f"--http-cert={tls.cert}", f"--http-key={tls.key}"
     with running("-m", "velocity", "ui", tmp_path / "shop", *flags) as (_, line):
         context = ssl.create_default_context(cafile=tls.ca)
-        with urlopen(f"{line.split()[1]}info", timeout=DEADLINE, context=context) as response:
+        url, token = line.split()[1].split("#token=")
+        info = Request(f"{url}info", headers={"Authorization": f"Bearer {token}"})
+        with urlopen(info, timeout=DEADLINE, context=context) as response:
             assert json.load(response)["name"] == "shop"
 
 
@@ -208,9 +210,19 @@ def test_serve_beside_an_application_that_shares(tmp_path):
         db.create_collection("users").put("a", {})
         arguments = "serve", "-d", tmp_path, "--http=127.0.0.1:0", "--json"
         with running("-m", "velocity", *arguments) as (_, line):
-            url = json.loads(line)["page"]
-            wait_for_info(url, pid=os.getpid(), mode="memory-first")
-            wait_for_ids(url, ["a"])
+            url, token = json.loads(line)["page"], json.loads(line)["page_token"]
+            assert request(url, "info", None)[0] == 401
+            info = fetch(url, "info", token)
+            assert (info["pid"], info["mode"]) == (os.getpid(), "memory-first")
+            found = fetch(url, "documents", token, collection="users")["documents"]
+            assert [each["id"] for each in found] == ["a"]
+
+
+@pytest.mark.parametrize("flag", ["--slow-query=0", "--storage-mode=persistent"])
+def test_serve_beside_an_application_rejects_the_flags_of_an_owner(tmp_path, capsys, flag):
+    with running("-c", APPLICATION, tmp_path, "share"):
+        assert main(["serve", "-d", str(tmp_path), "--http=127.0.0.1:0", flag]) == 2
+    assert f"velocity ui {tmp_path}" in capsys.readouterr().err
 
 
 def test_serve_beside_an_unshared_application_names_the_command(tmp_path, capsys):

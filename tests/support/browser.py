@@ -5,7 +5,9 @@ import os
 import shutil
 import subprocess
 import time
+from urllib.parse import urljoin
 
+from support.console import TOKEN
 from support.processes.programs import Program
 from support.waiting import DEADLINE, attempts, read_some
 
@@ -76,12 +78,18 @@ class Browser:
             ):
                 self.problems.append(answer["params"])
 
-    def open(self, url):
-        """Load a page afresh, even if only its fragment differs from the current one."""
-        for address in ("about:blank", url):
-            self.ask("window.isOld = true")
-            self.call("Page.navigate", url=address)
-            self.until("!window.isOld && document.readyState === 'complete'")
+    def open(self, url, token=TOKEN):
+        """Load a page afresh, even if only its fragment differs, in a tab that has this token."""
+        if token and url.startswith("http"):
+            self._load(urljoin(url, "/icon.svg"))
+            self.ask(f"sessionStorage.setItem('token', {json.dumps(token)})")
+        self._load("about:blank")
+        self._load(url)
+
+    def _load(self, url):
+        self.ask("window.isOld = true")
+        self.call("Page.navigate", url=url)
+        self.until("!window.isOld && document.readyState === 'complete'")
 
     def _next_message(self):
         while b"\0" not in self._unread:

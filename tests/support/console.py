@@ -15,9 +15,15 @@ from velocity.py.tools.console.server import PageServer
 from velocity.py.tools.console.sources import AttachedSource
 from velocity.py.wire.addresses import address_of
 
+TOKEN = "generated"
+
 
 def console(db, **options):
-    return PageServer(db, address_of("127.0.0.1:0"), **options)
+    """Start a console. If it generates its token, TOKEN replaces that."""
+    page = PageServer(db, address_of("127.0.0.1:0"), **options)
+    if page.generated_token:
+        page.token = TOKEN
+    return page
 
 
 @contextmanager
@@ -34,7 +40,7 @@ def attached(*arguments):
         yield page.url
 
 
-def request(url, path, token=None, **parameters):
+def request(url, path, token=TOKEN, **parameters):
     """Return the status and the JSON of the response."""
     headers = {"Authorization": f"Bearer {token}"} if token else {}
     with closing(HTTPConnection(urlsplit(url).netloc, timeout=DEADLINE)) as connection:
@@ -43,14 +49,14 @@ def request(url, path, token=None, **parameters):
         return response.status, json.load(response)
 
 
-def fetch(url, path, token=None, **parameters):
+def fetch(url, path, token=TOKEN, **parameters):
     """Return the JSON of a response that must succeed."""
     status, body = request(url, path, token, **parameters)
     assert status == 200, body
     return body
 
 
-def post(url, action, token=None, headers=(), body=None, **fields):
+def post(url, action, token=TOKEN, headers=(), body=None, **fields):
     """Request an action on the queue `jobs`. Return the status and the JSON of the response."""
     sent = {"Content-Type": "application/json", **dict(headers)}
     sent |= {"Authorization": f"Bearer {token}"} if token else {}

@@ -1,15 +1,16 @@
 """The HTTP server of the web console, built on the standard library.
 
-Each connection has a thread and a timeout, and the number of connections is limited. A token is
-optional on a loopback address, unless the database has grants. Without one, the Host header must
-name this machine, so that a remote site cannot reach the server under its own domain name (DNS
-rebinding).
+Each connection has a thread and a timeout, and the number of connections is limited. The data
+always requires a token. If none is configured, the server generates one, and /health and /metrics
+need none. The Host header must then name this machine, so that a remote site cannot reach those
+under its own domain name (DNS rebinding).
 """
 
 import hmac
 import ipaddress
 import json
 import re
+import secrets
 import socket
 import threading
 from contextlib import suppress
@@ -36,6 +37,8 @@ from velocity.py.wire.addresses import Address, host_and_port
 
 TIMEOUT = 20.0  # seconds to receive a request or to send a response
 BODY_MAX = 256 << 10  # bytes per request
+TOKEN_BYTES = 24
+MONITORING = "/health", "/metrics"
 JSON_TYPES = "application/json", "application/json;charset=utf-8"
 HEADERS = {
     "Cache-Control": "no-store",
@@ -62,10 +65,10 @@ class PageServer:
         """Start the server. With the settings of a database that is not open yet, it answers only
         probes until `attach` is called.
 
-        Data requests must send a bearer token if `token` is given or the database has grants:
-        either `token`, which may read the entire database, or a token of a grant. `certificate`
-        holds the paths of a TLS certificate and its key, and `ca` that of its CAs if they are
-        known. `may_write` enables the actions on queues.
+        Data requests must send a bearer token: either `token`, which may read the entire database,
+        or that of a grant. Without both, the token is `generated_token`. `certificate` holds the
+        paths of a TLS certificate and its key, and `ca` that of its CAs if they are known.
+        `may_write` enables the actions on queues.
         Raises ConfigError for invalid arguments, and StorageError if the address cannot be bound.
         """
         config = db if isinstance(db, Config) else db.config
@@ -81,7 +84,8 @@ class PageServer:
         self.certificate = certificate and HTTPSCertificate(
             *certificate, "web console", address.host, ca
         )
-        self.token, self.grants = token, config.access
+        self.generated_token = None if token or config.access else secrets.token_hex(TOKEN_BYTES)
+        self.token, self.grants = token or self.generated_token, config.access
         self._certificate_path = certificate and certificate[0]
         try:
             self._server = _Server(self, config, address, may_write)
@@ -96,6 +100,11 @@ class PageServer:
             target=self._server.serve_forever, name="velocity-page", daemon=True
         )
         self._thread.start()
+
+    @property
+    def sign_in_url(self) -> str:
+        """The URL with any generated token. Browsers do not send a fragment, even as a Referer."""
+        return f"{self.url}#token={self.generated_token}" if self.generated_token else self.url
 
     def attach(self, db: VelocityDB | Source) -> None:
         """Serve the database, which has been opened, and begin to record its history."""
@@ -146,8 +155,8 @@ class _Server(ThreadingHTTPServer):
         super().__init__((address.host, address.port), _Handler)
 
     @property
-    def requires_token(self) -> bool:
-        return self.page.token is not None or self.page.grants is not None
+    def has_public_monitoring(self) -> bool:
+        return self.page.generated_token is not None and self.page.grants is None
 
     def service_actions(self) -> None:
         self.denials.end_period_if_due()
@@ -231,7 +240,7 @@ class _Handler(BaseHTTPRequestHandler):
             return error_response(
                 403,
                 "the Host header must be localhost or a loopback address. To use another host "
-                "name, such as that of a proxy, require a token with --http-token",
+                "name, such as that of a proxy, pass a token with --http-token",
             )
         url = urlsplit(self.path)
         if (file := asset(url.path)) is not None:
@@ -247,7 +256,7 @@ class _Handler(BaseHTTPRequestHandler):
             return error_response(404, f"path {url.path!r:.80} not found{hint}")
         if self._is_cross_site():
             return error_response(403, "cross-site requests are not allowed")
-        if (permissions := self._permissions()) is None:
+        if (permissions := self._permissions(url.path)) is None:
             return error_response(
                 401, "missing or invalid token. Send the header Authorization: Bearer TOKEN"
             )
@@ -266,7 +275,7 @@ class _Handler(BaseHTTPRequestHandler):
 
     def _has_trusted_host(self) -> bool:
         """Return whether the Host header rules out DNS rebinding."""
-        if self.server.requires_token:
+        if not self.server.has_public_monitoring:
             return True  # another site does not have the token
         name = (urlsplit(f"//{self.headers.get('Host', '')}").hostname or "").rstrip(".")
         if name in ("localhost", self.server.host):
@@ -301,10 +310,10 @@ class _Handler(BaseHTTPRequestHandler):
             return error_response(415, "the Content-Type must be application/json")
         return None
 
-    def _permissions(self) -> Permissions | None:
+    def _permissions(self, path: str) -> Permissions | None:
         """Return the permissions of the request's token, or None if it is missing or invalid."""
         server = self.server
-        if not server.requires_token:
+        if path in MONITORING and server.has_public_monitoring:
             return UNRESTRICTED
         header = self.headers.get("Authorization", "")
         presented = header.removeprefix("Bearer ").encode("latin-1")

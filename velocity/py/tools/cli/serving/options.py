@@ -72,7 +72,10 @@ def add_server_options(parser: Parser) -> None:
         "--http", metavar="HOST:PORT", help="serve the web console, health checks and metrics"
     )
     web.add_argument(
-        "--http-token", metavar="FILE", help="require the bearer token in this file for --http"
+        "--http-token",
+        metavar="FILE",
+        help="require the bearer token in this file for --http (default: the grants in --config, "
+        "else a new token in the printed URL)",
     )
     add_http_write(web)
     add_node(parser)

@@ -58,7 +58,6 @@ class Service:
         page, config = self.page, self.db.config
         if page:
             page.attach(self.db)
-        url = page.url if page else None
         mode = config.storage_mode.value
         directory = config.data_dir and os.path.abspath(config.data_dir)
         if directory is None:
@@ -71,11 +70,11 @@ class Service:
                 "ready": True,
                 **facts,
                 "addresses": list(self.addresses),
-                "page": url,
+                **page_facts(page),
                 "data_dir": directory,
                 "storage_mode": mode,
             },
-            " ".join(["ready", *urls, *self.addresses, *([url] if url else [])]),
+            " ".join(["ready", *urls, *self.addresses, *([page.sign_in_url] if page else [])]),
         )
 
     @property
@@ -107,6 +106,11 @@ class Service:
         return EXIT_FAILED if self.node is not None and self.node.fatal else 0
 
 
+def page_facts(page: Any) -> dict[str, str | None]:
+    """Describe the server for --http, which may be None, in the JSON of a ready message."""
+    return {"page": page and page.url, "page_token": page and page.generated_token}
+
+
 def open_service(options: argparse.Namespace, config: Config) -> AbstractContextManager[Service]:
     """Return a context manager that opens the database, serves it and handles signals."""
     prepare_process()
@@ -125,7 +129,10 @@ def _open_server(options: argparse.Namespace, config: Config) -> Iterator[Servic
     tls = server_tls(options)
     checked = checked_addresses(addresses, tls, options.insecure)  # before any file is created
     if tls and options.http is None and all(each.path is not None for each in checked):
-        warn(options, "--tls-ca, --tls-cert and --tls-key have no effect on unix sockets")
+        raise InputError(
+            "--tls-ca, --tls-cert and --tls-key do not apply to unix sockets. Pass --listen "
+            "HOST:PORT, or omit them"
+        )
     with handling_signals() as signals, web_ui(options, config) as page, VelocityDB(config) as db:
         with serve(db, *addresses, tls=tls, insecure=options.insecure) as server:
             if not (config.read_only or config.share):  # a shared directory has its socket
@@ -147,10 +154,8 @@ def _open_node(options: argparse.Namespace, config: Config, address: str) -> Ite
 def web_ui(options: argparse.Namespace, config: Config) -> AbstractContextManager[Any]:
     """Return a context manager that yields the server for --http, or None without that option."""
     if options.http is None:
-        if options.http_token is not None:
-            warn(options, "--http-token has no effect without --http")
-        if options.http_write:
-            warn(options, "--http-write has no effect without --http")
+        if options.http_token is not None or options.http_write:
+            raise InputError("--http-token and --http-write require --http HOST:PORT")
         return nullcontext()
     from velocity.py.tools.console.server import PageServer  # slow to import
 

@@ -30,7 +30,7 @@ from velocity.py.tools.cli.common.options import (
 from velocity.py.tools.cli.common.values import print_result
 from velocity.py.tools.cli.serving.access import http_token, reload_access
 from velocity.py.tools.cli.serving.options import add_http_write
-from velocity.py.tools.cli.serving.service import SIGNAL_POLL, prepare_process, web_ui
+from velocity.py.tools.cli.serving.service import SIGNAL_POLL, page_facts, prepare_process, web_ui
 from velocity.py.tools.cli.serving.signals import handling_signals
 from velocity.py.tools.formats.errors import InputError
 from velocity.py.wire.addresses import address_of
@@ -66,7 +66,8 @@ def add_commands(commands: Any) -> None:
     web.add_argument(
         "--http-token",
         metavar="FILE",
-        help="require the bearer token in this file (default: the database's access token, if any)",
+        help="require the bearer token in this file (default: the database's access token, else a "
+        "new one in the printed URL)",
     )
     add_http_write(web)
     web.add_argument("--http-cert", metavar="FILE", help="certificate for HTTPS")
@@ -80,12 +81,9 @@ def run_ui(options: argparse.Namespace) -> int:
     page = _listen(options, token)
 
     def report_ready(source: Source) -> None:
-        if token is None:
-            rights = "read the data" + (" and change the queues" if options.http_write else "")
-            print_notice(f"velocity ui: without --http-token, every local user can {rights}")
-        elif options.http_token is None:
+        if token is not None and options.http_token is None:
             print_notice("velocity ui: sign in with the database's access token")
-        print_result(options, {"ready": True, "page": page.url}, f"ready {page.url}")
+        print_result(options, {"ready": True, **page_facts(page)}, f"ready {page.sign_in_url}")
 
     return _serve(options, page, report_ready)
 
@@ -139,13 +137,15 @@ def _serve(
 
 
 def can_attach(options: argparse.Namespace, config: Config) -> bool:
-    """Return whether an application shares the directory, which leaves serve only the console."""
-    if options.listen or config.cluster is not None:
+    """Return whether an application shares the directory, and the options need only the console."""
+    of_owner = options.listen, options.slow_query, options.query_timeout, options.query_memory
+    if config.cluster is not None or any(each is not None for each in of_owner):
         return False
     with suppress(VelocityError):  # a server with grants
         if (owner := through_owner(str(config.data_dir), None)) is not None:
             with owner:
-                return owner.config.share
+                theirs = owner.config
+            return theirs.share and options.storage_mode in (None, theirs.storage_mode.value)
     return False
 
 
@@ -160,8 +160,8 @@ def serve_console_only(options: argparse.Namespace, config: Config) -> int:
             "web console, and never becomes the owner"
         )
         address, mode = socket_of(directory).text, source.subject.describe().mode
-        facts = {"addresses": [address], "page": page.url, "data_dir": directory}
+        facts = {"addresses": [address], **page_facts(page), "data_dir": directory}
         ready = {"ready": True, **facts, "storage_mode": mode}
-        print_result(options, ready, f"ready {address} {page.url}")
+        print_result(options, ready, f"ready {address} {page.sign_in_url}")
 
     return _serve(options, page, report_ready, data_dir=directory, config=None, storage_mode=None)

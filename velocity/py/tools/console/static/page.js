@@ -36,6 +36,14 @@ function open(name) {
   byId("view").replaceChildren(view.element);
 }
 
+/** Moves the token of the printed URL out of the address bar and the tab's history. */
+function takeToken() {
+  const [, token] = /^#token=(\w+)$/.exec(location.hash) ?? [];
+  if (!token) return;
+  setToken(token);
+  history.replaceState(null, "", location.pathname);
+}
+
 function askForToken() {
   byId("views").hidden = byId("view").hidden = true;
   byId("sign-in").hidden = false;
@@ -81,10 +89,12 @@ byId("skip").addEventListener("click", () => byId("view").focus());
 document.addEventListener("visibilitychange", () => document.hidden || refresh());
 addEventListener("refresh", () => refresh());
 addEventListener("hashchange", async () => {
+  takeToken();
   document.querySelector("dialog")?.close();
   await refresh(true);
   // The link that was followed may be gone, and the keyboard must not start again from the top.
   if (document.activeElement === document.body) byId("view").focus({preventScroll: true});
 });
 byId("view").append(loading());
+takeToken();
 refresh();
