@@ -4,7 +4,7 @@ import json
 import math
 from datetime import UTC, date, datetime
 from decimal import Decimal
-from urllib.parse import quote, urlencode
+from urllib.parse import urlencode
 
 import pytest
 
@@ -182,7 +182,7 @@ def test_the_tree_and_the_dialog_by_keyboard(browser, url):
 
 @pytest.mark.slow
 def test_hostile_text_stays_text(browser, url, db):
-    browser.open(f"{url}#{quote(ODD_NAME, safe='')}")
+    browser.open(data(url, ODD_NAME))
     browser.until_text("h2", ODD_NAME)
     browser.until_text("#matches", "of 1 document")
     db[ODD_NAME].find({HOSTILE: 1})
