@@ -168,7 +168,9 @@ def test_interruptions_and_changes_at_random(tmp_path, seed):
     rng = random.Random(seed)
     with ExitStack() as stack:
         source, target = (
-            stack.enter_context(velocity.open(tmp_path / name if rng.random() < 0.7 else None))
+            stack.enter_context(
+                velocity.open(tmp_path / name if rng.random() < 0.7 else ":memory:")
+            )
             for name in ("from", "to")
         )
         fill(source)

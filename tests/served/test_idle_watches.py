@@ -39,7 +39,7 @@ def database(request, tmp_path, monkeypatch):
     """A served database with one thread for calls, whose watches wait beyond the test's end."""
     monkeypatch.setattr(serving, "THREADS_MAX", 2)
     monkeypatch.setattr("velocity.py.rpc.watches.WAIT_MAX", DEADLINE * 2)
-    path = None if request.param == "memory-only" else tmp_path / "data"
+    path = ":memory:" if request.param == "memory-only" else tmp_path / "data"
     with (
         velocity.open(path, sync_writes=request.param == "synced") as db,
         velocity.serve(db, f"unix:{tmp_path}/s") as server,

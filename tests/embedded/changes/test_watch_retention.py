@@ -82,7 +82,7 @@ def test_restarts_keep_the_history(tmp_path):
 
 @pytest.mark.parametrize("mode", ["memory-only", "persistent", "synced", "read-only"])
 def test_an_idle_stream_needs_no_history(tmp_path, mode):
-    path = None if mode == "memory-only" else tmp_path
+    path = ":memory:" if mode == "memory-only" else tmp_path
     with ExitStack() as stack:
         db = watching = stack.enter_context(velocity.open(path, sync_writes=mode == "synced"))
         users = db.create_collection("users")
