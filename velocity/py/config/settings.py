@@ -494,7 +494,8 @@ class Config:
         invalid = [name for name in settings if not isinstance(name, str)]
         if invalid:
             raise ConfigError(f"setting names must be strings, got {invalid[0]!r:.80}")
-        return cls(**{"data_dir": None, **settings})
+        others = {name: value for name, value in settings.items() if name != "data_dir"}
+        return cls(settings.get("data_dir"), **others)
 
     @classmethod
     def from_file(cls, path: str | os.PathLike[str], **overrides: Any) -> Config:
