@@ -193,6 +193,14 @@ def test_an_outage_of_the_broker_does_not_fail_a_chord(app, url):
     assert counted(database(url).queue("celery_messages")) == {"ready": 1}
 
 
+def test_a_chord_with_a_failed_part_stores_the_failure_of_its_callback(app):
+    callback = app.tasks["note"].s()
+    result, request = callback.freeze(), Context(id="part", group="group", chord=callback)
+    app.backend.set_chord_size("group", 1)
+    app.backend.mark_as_failure("part", ValueError(), request=request)
+    assert result.state == "FAILURE"
+
+
 def finish_part(app, index):
     request = Context(id=str(index), group="group", group_index=index, chord=app.tasks["note"].s())
     app.backend.mark_as_done(request.id, index, request)

@@ -320,6 +320,22 @@ def test_a_chord_counts_a_redelivered_member_once(huey):
     assert (result(), counted(huey.storage.queue)) == ([1, 2], {})
 
 
+def test_a_handler_can_write_when_the_callback_of_a_chord_is_enqueued(huey):
+    task = huey.task()(echo)
+    huey.enqueue(chord([task.s(1)], task))
+    huey.signal(signals.SIGNAL_ENQUEUED)(lambda _, task: huey.put("enqueued", task.args))
+    assert work(huey) == 1 and huey.get("enqueued") == ([1],)
+
+
+def test_a_task_is_not_enqueued_inside_a_transaction_but_its_lock_works(huey):
+    task, lock = huey.task()(echo), huey.lock_task("report")
+    with huey.storage.db.transaction():
+        with pytest.raises(velocity.VelocityError, match="open transaction"):
+            task(1)
+        assert lock.acquire() and lock.clear()
+    assert huey.pending_count() == 0
+
+
 def test_concurrent_members_fire_a_chord_once(huey):
     task = huey.task()(echo)
     huey.enqueue(chord([task.s(n) for n in range(40)], task))

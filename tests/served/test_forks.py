@@ -287,3 +287,16 @@ def test_busy_owner_can_fork_without_the_gil(tmp_path):
         for _ in repeat_until(lambda: "child19" in c):
             c.aggregate([{"$project": {"twice": {"$add": ["$n", "$n"]}}}])
         owner.ended()
+
+
+def test_a_child_has_its_own_transaction_blocks(db, in_fork):
+    users = db["users"]
+
+    def write():
+        users.put("child", {})
+        with db.transaction(), pytest.raises(velocity.VelocityError, match="transaction"):
+            users.put("bypassed", {})
+
+    with db.transaction():
+        in_fork(write)
+    assert "child" in users and "bypassed" not in users

@@ -3,6 +3,7 @@
 import contextlib
 import copy
 from collections.abc import Callable, Iterator
+from contextvars import copy_context
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Any
@@ -76,7 +77,8 @@ class VelocityHuey(framework.HookedHuey):
 
     def _prepare(self, task: Any) -> tuple[bytes, float | None]:
         task.resolve_expires(self.utc)
-        framework.emit(self, signals.SIGNAL_ENQUEUED, task)
+        # Outside the block of the transaction that adds the task, so that handlers may write.
+        copy_context().run(framework.emit, self, signals.SIGNAL_ENQUEUED, task)
         return self.serialize_task(task), task.priority
 
     def add_schedule(self, task: Any) -> None:
