@@ -11,6 +11,7 @@ from support.pauses import paused
 from support.waiting import DEADLINE
 from velocity.py.cluster.recover import recover
 from velocity.py.cluster.state.sequences import PER_NODE_BASE, REPLICATED_BASE, Numbering
+from velocity.py.tools.cli import main
 
 pytestmark = pytest.mark.slow
 
@@ -52,6 +53,20 @@ def test_each_restore_of_a_backup_has_its_own_numbers(tmp_path, level):
     for _ in range(2):
         shutil.rmtree(tmp_path / "n1")
         velocity.restore(tmp_path / "nightly", tmp_path / "n1")
+        if level == "local":
+            assert (
+                main(
+                    [
+                        "cluster",
+                        "init",
+                        "-d",
+                        str(tmp_path / "n1"),
+                        "--node-id=n1",
+                        "--local=orders",
+                    ]
+                )
+                == 0
+            )
         with only_node(tmp_path) as db:
             own = write(db, 30, level)
             check_resumes(db, own)
