@@ -27,7 +27,7 @@ class Step(Transaction):
     _peek_level: Literal["local"] | None = None
 
     def __enter__(self) -> Step:
-        super().__enter__()
+        """Unlike a transaction's block, this allows other writes, such as to reserve numbers."""
         return self
 
     def get(self, collection: str, id: str, default: Any = None) -> Any:
