@@ -48,7 +48,7 @@ def jobs(shop):
 
 
 def test_explain_reports_a_query_that_mongodb_runs_alone(jobs):
-    plan = jobs.explain({"n": {"$gte": 100}}, sort="-n", limit=5, offset=2)
+    plan = jobs.explain({"n": {"$gte": 100}}, sort=["-n", "-_id"], limit=5, offset=2)
     assert json.loads(json.dumps(plan)) == plan
     assert (plan["plan"], plan["index"], plan["order"]) == ("index", ["by n"], "index")
     assert plan["reverse"] and plan["covered"] and plan["returned"] == 5
@@ -90,7 +90,7 @@ def test_explain_reports_the_kind_of_plan(jobs, filter, kind, indexes):
 
 
 MATCH = {"$match": {"n": {"$lt": 40}}}
-SORT, LIMIT = {"$sort": {"n": -1}}, {"$limit": 3}
+SORT, LIMIT = {"$sort": {"n": -1, "_id": -1}}, {"$limit": 3}
 
 
 @pytest.mark.parametrize(
@@ -132,7 +132,7 @@ INDEXED = {
     "alternatives": ({"n": {"$in": [7, 2000]}}, None, "by n"),
     "range": ({"n": {"$gt": 7, "$lte": 900}}, None, "by n"),
     "sort": ({}, "n", "by n"),
-    "descending sort": ({}, "-n", "by n"),
+    "descending sort": ({}, ["-n", "-_id"], "by n"),
     "sort and id": ({}, ["n", "_id"], "by n"),
     "prefix": ({"name": {"$regex": "^job 299"}}, None, "by name"),
     "prefix of a complex pattern": ({"name": {"$regex": r"^job 299\d"}}, None, "by name"),
@@ -140,7 +140,7 @@ INDEXED = {
     "escaped names": ({"_v.~": {"$gte": 2000}}, "_v.~", "by _v.~"),
     "leading field": ({"state": "done"}, None, "queue"),
     "equality and sort": ({"state": "done"}, "-at", "queue"),
-    "merged ranges": ({"state": {"$in": ["new", "done"]}}, "at", "queue"),
+    "merged ranges": ({"state": {"$in": ["new", "done"]}}, "-at", "queue"),
     "times": ({"state": "new", "at": {"$lt": fields(999)["at"]}}, "-at", "queue"),
     "partial": ({"plain": 3}, "at", "partial"),
 }
@@ -167,12 +167,25 @@ def test_ties_have_one_order_on_all_shards(jobs, sort):
     assert plan["mongodb"]["sort"][-1][0] == "_id"
 
 
+def test_an_index_that_is_read_backwards_limits_a_large_tie(jobs):
+    for sort, first in ("-n", SIZE - 1), ("-state", 1):
+        jobs.create_index(sort[1:], name=f"by {sort[1:]}")
+        plan = jobs.explain(sort=sort, limit=5)
+        assert plan["plan"] != "scan" and plan["documents_examined"] <= 20, plan
+        assert jobs.find_one(sort=sort)["n"] == first
+    wanted = sorted(
+        range(SIZE), key=lambda n: (["running", "new", "done"].index(fields(n)["state"]), n)
+    )
+    assert [each["n"] for each in jobs.cursor(sort="-state", batch_size=50)] == wanted
+    jobs.drop_index("by state")
+
+
 # --- traffic ---
 
 GROUP = {"$group": {"_id": "$state", "n": {"$avg": "$n"}, "last": {"$max": "$at"}}}
 TRANSFERS = {
     "limit": (lambda jobs: len(jobs.find(limit=5)), 5, 6),
-    "offset": (lambda jobs: len(jobs.find({"plain": 1}, sort="-name", limit=5, offset=200)), 5, 6),
+    "offset": (lambda jobs: len(jobs.find({"plain": 1}, sort="-name", limit=5, offset=200)), 5, 7),
     "find_one": (lambda jobs: jobs.find_one(sort="-plain")["plain"], 9, 2),
     "total": (lambda jobs: jobs.find({"plain": 1}, limit=1).total, 300, 3),
     "len": (len, SIZE, 1),

@@ -3,6 +3,7 @@
 import pytest
 
 from support.waiting import eventually
+from velocity._core.usage import unchecked
 
 COUNT = 1200
 FIELDS = {
@@ -15,7 +16,7 @@ IDS = sorted(FIELDS)
 @pytest.fixture
 def items(db):
     items = db.create_collection("items")
-    items.put_many(FIELDS.items())
+    unchecked(items.put_many, FIELDS.items())
     items.create_index("rare")
     return items
 

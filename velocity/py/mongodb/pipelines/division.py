@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from bson import json_util
 
 from velocity.py.language.aggregate.registry import Stage, source_of
+from velocity.py.language.arguments import ending_with_id
 from velocity.py.language.expressions.values import Fields, Parameter
 from velocity.py.mongodb.client import transfer
 from velocity.py.mongodb.pipelines import sampling
@@ -63,7 +64,7 @@ class Division:
         query = self._query
         is_short = query.limit is not None and query.limit <= _FEW
         if is_short and is_partly_indexed(
-            query.order, query.stored_filter, query.source.definition
+            ending_with_id(query.order), query.stored_filter, query.source.definition
         ):
             return None  # unlike a pipeline, the query need not sort all matches
         most, rows, cause = len(self._steps), None, None
