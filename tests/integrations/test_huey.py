@@ -332,7 +332,7 @@ def test_a_task_is_not_enqueued_inside_a_transaction_but_its_lock_works(huey):
     with huey.storage.db.transaction():
         with pytest.raises(velocity.VelocityError, match="open transaction"):
             task(1)
-        assert lock.acquire() and lock.clear()
+        assert all(step() for step in (lock.acquire, lock.clear))
     assert huey.pending_count() == 0
 
 
