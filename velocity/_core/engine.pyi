@@ -509,6 +509,8 @@ class QueryResult(list[Document]):
 def needs_review(handle: Any, query: Any) -> bool:
     """Make the checks that need only a filter or a pipeline. Return whether others remain."""
 
+ASSIGNING_OPERATORS: frozenset[str]
+
 def doubtful_operands(filter: Any, native_types: bool) -> set[tuple[str, str]] | None:
     """Return the paths and kinds of a filter's operands for py/api/checks/operand_checks.py.
 
@@ -844,6 +846,9 @@ class EditDeclinedError(Exception):
 @final
 class EditProgram:
     """An update that is encoded for one collection: the fields of an "edit" operation."""
+
+def without_unset(update: Any) -> Any:
+    """Reduce a pydantic instance, as an update or in its $set, to the fields that were set."""
 
 def simple_update_fields(document: Document, update: Any) -> dict[str, Any] | None:
     """Return the fields that $set and $inc assign in a document, or None if the update is invalid

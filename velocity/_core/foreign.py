@@ -109,23 +109,12 @@ class _Converter:
 
     def _object(self, value: Mapping[Any, Any]) -> Mapping[Any, Any]:
         items = dict(value)
-        changed = {name: self.convert(_operand(name, item)) for name, item in items.items()}
+        changed = {
+            name: self.convert(as_list(item) if name in LIST_OPERATORS else item)
+            for name, item in items.items()
+        }
         same = type(value) is dict and all(map(_is, changed.values(), items.values()))
         return value if same else changed
-
-
-def _operand(name: Any, value: Any) -> Any:
-    if name in LIST_OPERATORS:
-        return as_list(value)
-    return set_fields(value) if name == "$set" else value
-
-
-def set_fields(update: Any) -> Any:
-    """Return the fields that were set in a pydantic instance, or any other update as it is."""
-    names = getattr(update, "model_fields_set", None)
-    if not isinstance(names, set) or names >= type(update).model_fields.keys():
-        return update
-    return update.model_dump(include=set(names))
 
 
 def as_list(values: Any) -> Any:

@@ -153,7 +153,8 @@ def test_an_older_handle_follows_the_schema_and_the_indexes(db):
     jobs.put(Named("a"))
     jobs.add_many([Named("b")])
     jobs.update("c", {"state": "new"}, upsert=True)
-    db.run_transaction(lambda tx: jobs.in_transaction(tx).add(Named("d")))
+    with db.transaction() as tx:
+        jobs.in_transaction(tx).add(Named("d"))
     assert [each["id"] for each in db["c"].scan()] == ["a", "b", "c", "d"]
     db["c"].drop_index(index)
     jobs.put(Named("a"))

@@ -2,13 +2,14 @@
 
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, time, timedelta, timezone
+from functools import partial
 from typing import Annotated, Any
 from uuid import UUID, uuid4
 
 import pytest
 
 from support.waiting import DEADLINE, run_async
-from velocity import QueryError, SchemaError
+from velocity import ConsistencyError, QueryError, SchemaError
 
 pydantic = pytest.importorskip("pydantic")
 
@@ -141,19 +142,39 @@ SPEND = {"$inc": {"credits": -1}}
 )
 def test_an_update_starts_from_the_value_that_a_read_returns(db, update, changes):
     accounts, old = db.create_collection("c", type=Account), {"lines": [{}, {"count": 3}]}
+
+    def in_transaction():
+        with db.transaction() as tx:
+            accounts.in_transaction(tx).update("a", update)
+
     for write in (
         lambda: accounts.update("a", update),
         lambda: accounts.update("a", update, upsert=True),
         lambda: accounts.update_where({}, update),
         lambda: accounts.update_where({}, update, batch_size=5),
         lambda: accounts.find_one_and_update({}, update),
-        lambda: db.run_transaction(lambda tx: accounts.in_transaction(tx).update("a", update)),
+        in_transaction,
     ):
         for stored in old, Account(**old).model_dump():
             version = accounts.untyped.put("a", stored)
             write()
             assert accounts["a"] == Account(**old | changes)
             assert accounts.untyped["a"].version == version + 1
+
+
+@pytest.mark.parametrize("by_filter", [False, True])
+def test_an_eventual_collection_starts_from_the_default_or_else_raises(db, by_filter):
+    """Only a client of a cluster has no conditional writes for it."""
+    accounts = db.create_collection("c", type=Account, consistency="eventual")
+    update = partial(accounts.update_where, {}) if by_filter else partial(accounts.update, "a")
+    accounts.untyped.put("a", {})
+    try:
+        update(SPEND)
+    except ConsistencyError:
+        assert len(db.cluster.members()) > 1 and accounts.untyped["a"] == {}
+        accounts.fill_defaults()
+        update(SPEND)
+    assert accounts["a"].credits == 9
 
 
 @pytest.mark.needs("atomic")

@@ -174,13 +174,18 @@ def test_patch_model(tasks):
 def test_patch_model_in_other_calls(db, tasks):
     patch = Patch(title="new")
     operation = BatchOperation("update", "c", "a", patch)
+
+    def in_typed_transaction():
+        with db.transaction() as tx:
+            tasks.in_transaction(tx).update("a", patch)
+
     for write in (
         lambda: db.update("c", "a", fields=patch),
         lambda: db.batch([operation]),
         lambda: db.transact([], [operation]),
         lambda: db.run_transaction(lambda tx: tx.update("c", "a", patch)),
         lambda: db.run_transaction(lambda tx: tx.update("c", "a", {"$set": patch})),
-        lambda: db.run_transaction(lambda tx: tasks.in_transaction(tx).update("a", patch)),
+        in_typed_transaction,
     ):
         tasks.put("a", STORED)
         write()

@@ -24,7 +24,13 @@ from velocity.py.aio.cursor import AsyncCursor
 from velocity.py.aio.watch import AsyncWatch, WatchOpening
 from velocity.py.api.call_forms import is_plain
 from velocity.py.api.checks.arguments import CHECKS
-from velocity.py.api.checks.usage import QUERIES, checked_call, checked_operations
+from velocity.py.api.checks.usage import (
+    QUERIES,
+    WITH_PATHS,
+    check_paths_of_call,
+    checked_call,
+    checked_operations,
+)
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import METHODS, method_names
 from velocity.py.api.reads.cursor import Cursor
@@ -136,6 +142,8 @@ def _checked_arguments(
     try:
         if name in CHECKS and isinstance(sync, Collection):
             CHECKS[name](sync.name, *args, **kwargs)
+        if name in WITH_PATHS and isinstance(sync, Collection):
+            check_paths_of_call(sync, name, args, kwargs, may_wait=False)
         if name in QUERIES and isinstance(sync, Collection):
             return checked_call(sync, name, args, kwargs, may_wait=False)
         if name in _TAKE_OPERATIONS:

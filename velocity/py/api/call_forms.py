@@ -10,12 +10,11 @@ from contextlib import suppress
 from functools import partial, wraps
 from typing import TYPE_CHECKING, Any
 
-from velocity._core.engine import check_write, checked_pair
+from velocity._core.engine import check_write, checked_pair, without_unset
 from velocity._core.errors import DuplicateKeyError, NotFoundError
-from velocity._core.foreign import set_fields
 from velocity._core.limits import within
 from velocity.py.api.checks.arguments import CHECKS
-from velocity.py.api.checks.usage import checked_call
+from velocity.py.api.checks.usage import check_paths_of_call, checked_call
 from velocity.py.api.methods import Access, Target, method_names
 from velocity.py.language.id_field import ID
 from velocity.py.runtime.deferred import Deferred
@@ -36,7 +35,7 @@ def is_plain(name: str, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> boo
     """Whether a call of a collection's method can be sent as it is."""
     if name in _DEFINITIONS:  # see DefinitionChanges
         return False
-    if name in _UPDATES and (len(args) < 2 or type(args[1]) not in (dict, list)):
+    if name in _UPDATES and (len(args) < 2 or without_unset(args[1]) is not args[1]):
         return False
     if name == "update":
         return "upsert" not in kwargs
@@ -69,10 +68,10 @@ def accepts_patch[**P, T](method: Callable[P, T]) -> Callable[P, T]:
     @wraps(method)
     def call(*args: Any, **kwargs: Any) -> T:
         if len(args) > 2:
-            if type(args[2]) is not dict:
-                args = *args[:2], set_fields(args[2]), *args[3:]
+            if (update := without_unset(args[2])) is not args[2]:
+                args = *args[:2], update, *args[3:]
         elif keyword in kwargs:
-            kwargs[keyword] = set_fields(kwargs[keyword])
+            kwargs[keyword] = without_unset(kwargs[keyword])
         return run(*args, **kwargs)
 
     return call
@@ -90,6 +89,7 @@ def accepts_batch_size[**P](method: Callable[P, int]) -> Callable[P, int]:
             return run(collection, *args, **kwargs)
         check_write(collection)
         CHECKS[name](collection.name, *args, **kwargs)
+        check_paths_of_call(collection, name, args, kwargs)
         args = checked_call(collection, name, args, kwargs)
         return within(kwargs.pop("timeout", None), collection._in_batches, name, args, kwargs)
 

@@ -391,10 +391,16 @@ class VelocityDB:
     def _refresh_handle(self, name: str) -> Collection:
         """Get a handle from the backend. Keep the cached one if it is for the same collection."""
         try:
-            return self._entries.refresh(name, lambda: self._traced(self._backend.collection(name)))
+            return self._entries.refresh(name, lambda: self._look_up(name))
         except NotFoundError as error:
             self._suggest_name(error, name)
             raise
+
+    def _look_up(self, name: str) -> Collection:
+        handle = self._backend.collection(name)
+        with advisory():
+            handle._may_be_strict = handle._has_strict_schema()
+        return self._traced(handle)
 
     def _traced(self, handle: Collection) -> Collection:
         return handle if self._tracer is None else ProxyCollection(handle, self._tracer.trace)

@@ -97,6 +97,14 @@ class ProxyCollection(CollectionHandle):
     def _stale(self) -> bool:
         return self._inner._stale
 
+    @property
+    def _may_be_strict(self) -> bool:  # type: ignore[override]
+        return self._inner._may_be_strict
+
+    @_may_be_strict.setter
+    def _may_be_strict(self, value: bool) -> None:
+        self._inner._may_be_strict = value
+
     def __bool__(self) -> bool:
         return bool(self._around(Call(METHODS["__len__"], self._inner, (), {}, bool)))
 

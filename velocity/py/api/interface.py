@@ -40,6 +40,7 @@ class Handle(PymongoRemedies, ABC):
     _backend: Backend
     _bindings: dict[str, Any]  # those of the database, if it has returned this handle
     _sampler: Sampler  # set on first use
+    _may_be_strict = False  # whether its calls need the checks of checks/strict.py
 
     @property
     @abstractmethod
@@ -106,6 +107,11 @@ class Handle(PymongoRemedies, ABC):
         from velocity.py.api.transactions.revalidation import revalidate
 
         return revalidate(ops)
+
+    def _has_strict_schema(self) -> bool:
+        """Return the first value of `_may_be_strict`, when the database looks the handle up."""
+        schema = self._backend.schema(cast("Collection", self))
+        return schema is not None and schema.strict
 
     def _check_writable(self) -> None:
         """Raise if this handle reads a snapshot, before a write that bypasses its methods."""

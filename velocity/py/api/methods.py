@@ -14,7 +14,14 @@ from typing import Any, Literal, NamedTuple
 from velocity._core.engine import as_parts, check_write, needs_review, own_blocks
 from velocity._core.limits import Limits
 from velocity.py.api.checks.arguments import CHECKS
-from velocity.py.api.checks.usage import QUERIES, checked_call, checked_operations, register_query
+from velocity.py.api.checks.usage import (
+    QUERIES,
+    WITH_PATHS,
+    check_paths_of_call,
+    checked_call,
+    checked_operations,
+    register_query,
+)
 from velocity.py.records.frozen import frozen_dataclass
 
 Timeout = float | timedelta | None
@@ -444,6 +451,7 @@ def intercepted[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     writes = method.writes_documents or method.takes_operations
     may_output = method.name == "aggregate"
     queries = method.target is Target.COLLECTION and register_query(function)
+    has_paths = method.target is Target.COLLECTION and method.name in WITH_PATHS
     at = QUERIES[method.name][0] if queries else 0
     check, has_operations = CHECKS.get(method.name), method.takes_operations
     projects = "fields" in (function.__kwdefaults__ or ())
@@ -454,6 +462,8 @@ def intercepted[**P, T](function: Callable[P, T]) -> Callable[P, T]:
             check(handle.name, *args, **kwargs)
         if writes or (may_output and own_blocks() and _has_output(*args, **kwargs)):
             check_write(handle)
+        if has_paths and handle._may_be_strict:
+            check_paths_of_call(handle, method.name, args, kwargs)
         if queries and needs_review(handle, args[at] if at < len(args) else kwargs.get(queries)):
             args = checked_call(handle, method.name, args, kwargs)
         if handle._intercepts:
@@ -472,6 +482,8 @@ def intercepted[**P, T](function: Callable[P, T]) -> Callable[P, T]:
             kwargs = {name: checked_operations(handle, each) for name, each in kwargs.items()}
         if writes or (may_output and own_blocks() and _has_output(*args, **kwargs)):
             check_write(handle)
+        if has_paths and handle._may_be_strict:
+            check_paths_of_call(handle, method.name, args, kwargs)
         if queries and needs_review(handle, args[at] if at < len(args) else kwargs.get(queries)):
             args = checked_call(handle, method.name, args, kwargs)
         if handle._intercepts:

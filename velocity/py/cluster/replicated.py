@@ -156,6 +156,9 @@ class ReplicatedCollection(RpcCollection):
         except NotFoundError:
             return True
 
+    def _has_strict_schema(self) -> bool:
+        return self._node.replica.reading(lambda _: self._in_replica()._has_strict_schema())
+
     def _transaction_scope(self) -> str:
         return "replicated"
 

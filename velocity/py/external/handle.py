@@ -14,7 +14,7 @@ from velocity.py.api.backend import Op
 from velocity.py.api.handles import CollectionHandle
 from velocity.py.embedded.metadata import has_native_types
 from velocity.py.external import reads, writes
-from velocity.py.external.pending import is_entry_of, migrations_of
+from velocity.py.external.pending import is_entry_of, metadata_of, migrations_of
 from velocity.py.external.primitives import CatalogEntry
 from velocity.py.external.streams import stream
 from velocity.py.language.arguments import Sort
@@ -43,7 +43,7 @@ class StorageCollection(CollectionHandle):
     def __init__(self, backend: StorageBackend, entry: CatalogEntry) -> None:
         native_types = has_native_types(entry.metadata)
         super().__init__(backend, entry.name, entry.number, entry.level, native_types)
-        self._migrations = migrations_of(entry)
+        self._entry, self._migrations = entry, migrations_of(entry)
         self._claiming = released_on_fork(threading.RLock())
 
     @property
@@ -61,6 +61,9 @@ class StorageCollection(CollectionHandle):
         self._backend.check_open()
         entry = self._backend.catalog_entry(self.name)
         return entry is None or not is_entry_of(entry, self)
+
+    def _has_strict_schema(self) -> bool:
+        return bool((metadata_of(self._entry).get("schema") or {}).get("strict"))
 
     def _count(self, filter: Mapping[str, Any]) -> int:
         return reads.count(self._backend, self, filter)

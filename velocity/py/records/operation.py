@@ -4,7 +4,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from velocity._core.foreign import TimeToLive, set_fields
+from velocity._core.engine import without_unset
+from velocity._core.foreign import TimeToLive
 from velocity.py.language.arguments import has_operators
 
 
@@ -39,8 +40,8 @@ class BatchOperation:
     array_filters: Sequence[Mapping[str, Any]] | None = None
 
     def __post_init__(self) -> None:
-        if self.kind == "update" and type(self.fields) is not dict:
-            object.__setattr__(self, "fields", set_fields(self.fields))
+        if self.kind == "update" and (fields := without_unset(self.fields)) is not self.fields:
+            object.__setattr__(self, "fields", fields)
 
     @property
     def reads(self) -> bool:

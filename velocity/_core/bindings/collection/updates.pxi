@@ -62,6 +62,19 @@ cdef bint has_operators(object fields):
         isinstance(name, str) and name.startswith("$") for name in fields)
 
 
+cpdef object without_unset(object update):
+    """Reduce a pydantic instance, as an update or in its $set, to the fields that were set."""
+    if type(update) is dict:
+        changes = (<dict>update).get("$set")
+        if changes is None or type(changes) is dict:
+            return update
+        return update if (made := without_unset(changes)) is changes else update | {"$set": made}
+    names = None if type(update) is list else getattr(update, "model_fields_set", None)
+    if not isinstance(names, set) or names >= type(update).model_fields.keys():
+        return update
+    return update.model_dump(**{"include": set(names)})  # a keyword of Cython
+
+
 cdef dict simple_changes(object update):
     """Return the fields that an update merges, or None if it does anything else."""
     if type(update) is not dict or not update:

@@ -119,7 +119,7 @@ def check_pairs(collection, pairs):
 
 def checked_operation(operation, with_checked_filter):
     """Check a BatchOperation or a comparison, and return it. The batch reports a malformed one."""
-    if doubtful_operands(getattr(operation, "filter", None), True) is not None and is_checked():
+    if getattr(operation, "filter", None) is not None and is_checked():
         operation = with_checked_filter(operation)
     if isinstance(operation, dict):
         check_condition((<dict>operation).get("fields"))

@@ -80,6 +80,17 @@ cdef class QueryBase(QueryExecutor):
             self._shapes, self._selections = live._shapes, live._selections
             self._passed = live._passed
 
+    @property
+    def _may_be_strict(self):
+        return STRICT in self._passed
+
+    @_may_be_strict.setter
+    def _may_be_strict(self, value):
+        if value:
+            self._passed.add(STRICT)
+        else:
+            self._passed.discard(STRICT)
+
     def _inline_handle(self, kind, default):
         """Return an inline handle of class `kind`, which converts foreign values with `default`."""
         cdef _HandleOf of = _HandleOf.__new__(_HandleOf)
@@ -285,6 +296,7 @@ cdef class QueryBase(QueryExecutor):
             return self._moved.count(filter, consistency=consistency)
         if filter is not None and type(filter) is not dict:
             filter = self._plain_filter(filter)
+        check_paths(self, filter, None, None, None)
         filter = checked_operands(self, filter)
         if consistency is not None:
             self._check_level(consistency, False)
@@ -338,6 +350,7 @@ cdef class QueryBase(QueryExecutor):
                           consistency=consistency)
         if has_moved(self):
             return self._moved.find_one(filter, sort=sort, fields=fields, consistency=consistency)
+        check_paths(self, filter, sort, fields, None)
         filter = checked_operands(self, filter)
         if consistency is not None:
             self._check_level(consistency, False)
@@ -395,6 +408,7 @@ cdef class QueryBase(QueryExecutor):
                                     consistency=consistency)
         if offset and type(sort) is not str and filter is not None:
             check_offset(filter, sort, offset)
+        check_paths(self, filter, sort, fields, None)
         filter = checked_operands(self, filter)
         if consistency is not None:
             self._check_level(consistency, False)
@@ -501,6 +515,7 @@ cdef class QueryBase(QueryExecutor):
                           upsert=upsert, return_new=return_new, fields=fields, ttl=ttl,
                           array_filters=array_filters, consistency=consistency)
         if fields is not None:
+            check_paths(self, None, None, fields, None)
             part = self._returned_part(fields)
             found = self.find_one_and_update(filter, update, sort=sort, upsert=upsert,
                                              return_new=return_new, ttl=ttl,
@@ -512,9 +527,9 @@ cdef class QueryBase(QueryExecutor):
                                                    array_filters=array_filters,
                                                    consistency=consistency)
         check_write(self)
-        if type(update) is not dict:
-            update = set_fields(update)
+        update = without_unset(update)
         check_filtered_write(filter, update)
+        check_paths(self, filter, sort, None, update)
         filter = checked_operands(self, filter)
         if consistency is not None:
             self._check_level(consistency, True)

@@ -446,9 +446,9 @@ cdef class MatchWriter(QueryBase):
         cdef Py_ssize_t count
         if (timeout is None and batch_size is None and is_ordinary_call(self, consistency)
                 and not has_moved(self)):
-            if type(fields) is not dict:
-                fields = set_fields(fields)
+            fields = without_unset(fields)
             check_filtered_write(filter, fields)
+            check_paths(self, filter, None, None, fields)
             filter = checked_operands(self, filter)
             count = write_few(self, filter, fields, array_filters, limit, upsert)
             if count >= 0:
@@ -462,6 +462,7 @@ cdef class MatchWriter(QueryBase):
         if (timeout is None and batch_size is None and is_ordinary_call(self, consistency)
                 and not has_moved(self)):
             check_filtered_write(filter)
+            check_paths(self, filter, None, None, None)
             filter = checked_operands(self, filter)
             count = write_few(self, filter, None, None, limit)
             if count >= 0:
@@ -480,6 +481,7 @@ cdef class MatchWriter(QueryBase):
         if (timeout is None and fields is None and is_ordinary_call(self, consistency)
                 and not has_moved(self)):
             check_filtered_write(filter)
+            check_paths(self, filter, sort, None, None)
             filter = checked_operands(self, filter)
             if (document := take_cached(self, filter, sort)) is not None:
                 return document

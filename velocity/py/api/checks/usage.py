@@ -15,16 +15,19 @@ from velocity.py.api.checks.arguments import CHECKS
 from velocity.py.runtime.deferred import Deferred
 
 if TYPE_CHECKING:
-    from velocity.py.api.checks import operand_checks, sampling
+    from velocity.py.api.checks import operand_checks, sampling, strict
     from velocity.py.api.typed import joins
 else:
     joins = Deferred(globals(), "velocity.py.api.typed.joins")
     operand_checks = Deferred(globals(), "velocity.py.api.checks.operand_checks")
     sampling = Deferred(globals(), "velocity.py.api.checks.sampling")
+    strict = Deferred(globals(), "velocity.py.api.checks.strict")
 
 
 # By method: the position and keyword of its filter or pipeline.
 QUERIES: dict[str, tuple[int, str]] = {}
+# By method: the names of its positional parameters, if it takes paths.
+WITH_PATHS: dict[str, tuple[str, ...]] = {"update": ("id", "fields")}
 _JOINING = frozenset({"$lookup", "$unionWith", "$facet"})
 
 
@@ -34,8 +37,26 @@ def register_query(method: Callable[..., Any]) -> str | None:
     for position, name in enumerate(code.co_varnames[1 : code.co_argcount]):
         if name in ("filter", "pipeline"):
             QUERIES[method.__name__] = position, name
+            WITH_PATHS[method.__name__] = code.co_varnames[1 : code.co_argcount]
             return name
     return None
+
+
+def check_paths(handle: Any, arguments: Mapping[str, Any], may_wait: bool = True) -> None:
+    """Reject the paths that a strict schema lacks. See strict.py."""
+    if handle._may_be_strict:
+        strict.check_paths(handle, arguments, may_wait)
+
+
+def check_paths_of_call(
+    handle: Any, name: str, args: tuple[Any, ...], kwargs: dict[str, Any], may_wait: bool = True
+) -> None:
+    """Like `check_paths`, for a call of one of WITH_PATHS."""
+    if handle._may_be_strict:
+        arguments = dict(zip(WITH_PATHS[name], args), **kwargs)
+        if name in ("update", "update_where"):
+            arguments["update"] = arguments.pop("fields", None)
+        strict.check_paths(handle, arguments, may_wait)
 
 
 def checked_query(handle: Any, query: Any, may_wait: bool = True) -> Any:
@@ -85,10 +106,16 @@ def checked_operations(db: Any, operations: Any, may_wait: bool = True) -> Any:
     """Check a list of operations or comparisons at once, and any other iterable as it is read."""
 
     def with_checked_filter(operation: Any) -> Any:
+        name = operation.collection
+        last = db._handles.get(name) if isinstance(name, str) else None
+        if last is not None and not last._may_be_strict:
+            if doubtful_operands(operation.filter, True) is None:
+                return operation
         if not may_wait:  # for the lookup
             raise WouldBlock
         with suppress(NotFoundError, SchemaError):  # the batch reports these with the position
-            filter = checked_query(db._handle(operation.collection), operation.filter)
+            check_paths(handle := db._handle(name), {"filter": operation.filter})
+            filter = checked_query(handle, operation.filter)
             return operation if filter is operation.filter else operation.__replace__(filter=filter)
         return operation
 
@@ -115,10 +142,11 @@ def checks_arguments[**P, T](function: Callable[P, T]) -> Callable[P, T]:
         if len(args) > 1:
             if check:
                 check(*args[1:], **kwargs)
+            # The call itself begins with these steps, so their errors are its own.
+            args[0]._check_active()
+            check_paths_of_call(handle := args[0]._handle(args[1]), name, args[2:], kwargs)
             if doubtful_operands(query_of(name, args[2:], kwargs), True):
-                # The call itself begins with these steps, so their errors are its own.
-                args[0]._check_active()
-                args = *args[:2], *checked_call(args[0]._handle(args[1]), name, args[2:], kwargs)
+                args = *args[:2], *checked_call(handle, name, args[2:], kwargs)
         return run(*args, **kwargs)
 
     return call
@@ -134,6 +162,7 @@ def changes_schema[**P](method: Callable[P, None]) -> Callable[P, None]:
             run(handle, *args, **kwargs)
         finally:
             sampling.sampler_of(handle).forget()
+            handle._may_be_strict = True
 
     wrapper: Callable[..., None] = call
     return wrapper

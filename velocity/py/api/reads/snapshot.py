@@ -49,6 +49,9 @@ class Snapshot:
         handle = self._handles.get(name) if isinstance(name, str) else None
         if handle is None or self._source.closed:  # in which case the lookup raises
             handle = self._handles[name] = self._db._traced(self._source.collection(name))
+            live = self._db._handles.get(name)
+            if live is None or live._may_be_strict:
+                handle._may_be_strict = True
         return handle
 
     def __contains__(self, name: object) -> bool:

@@ -35,6 +35,7 @@ from velocity._core.engine import (
     close_block,
     open_block,
     unshared,
+    without_unset,
 )
 from velocity._core.errors import (
     ConflictError,
@@ -44,7 +45,7 @@ from velocity._core.errors import (
     document_exists,
     document_not_found,
 )
-from velocity._core.foreign import Fields, TimeToLive, plain, set_fields
+from velocity._core.foreign import Fields, TimeToLive, plain
 from velocity._core.limits import Growth, LongList, Releaser, checked, checked_copy, within
 from velocity._core.usage import check_ids, reject
 from velocity.py.api.backend import Op, OpKind
@@ -402,7 +403,7 @@ class Transaction:
             NotFoundError: The document does not exist, and `upsert` is False.
             QueryError: The update is invalid.
         """
-        fields = set_fields(fields)
+        fields = without_unset(fields)
         check_update(fields, id)
         default, native_types = self._db._backend.default, self._native_types_of(collection)
         if isinstance(fields, (list, tuple)):

@@ -52,7 +52,7 @@ from velocity.py.api.registry import TYPED_IMPORT_FILE, TYPED_PUT_ARROW, load
 from velocity.py.api.typed import defaults, validated_writes
 from velocity.py.api.typed.documents import Id, TypedDocuments, TypedTransaction, Update, given
 from velocity.py.api.typed.filters import stored_filter
-from velocity.py.api.typed.pipelines import stored_pipeline, stored_projection
+from velocity.py.api.typed.pipelines import selecting_id, stored_pipeline, stored_projection
 from velocity.py.api.typed.results import TypedChangeEvent, TypedSearchHit, TypedWatch
 from velocity.py.api.typed.unique import check_unique_index
 from velocity.py.api.typed.validation import (
@@ -726,11 +726,7 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         names = stored_projection(self._scope, fields)
         self._check_paths(paths.of_projection(names))
         if (id := self._binding.id) is not None:  # a table has the ids in the column `_id`
-            renamed = {sign + name: sign + ID for name in id.aliases for sign in ("", "-")}
-            if isinstance(names, dict):
-                names = {renamed.get(path, path): kept for path, kept in names.items()}
-            elif isinstance(names, list):
-                names = [renamed.get(path, path) if type(path) is str else path for path in names]
+            names = selecting_id(names, id.aliases)
         return names, self._filter(filter)
 
     def column(self, path: str, filter: Filter = None, *, timeout: Timeout = None) -> Any:

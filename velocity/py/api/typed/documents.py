@@ -23,13 +23,13 @@ from velocity._core.usage import PymongoRemedies, advisory, check_ids
 from velocity.py.api.checks import paths
 from velocity.py.api.checks.arguments import takes_keywords
 from velocity.py.api.checks.sampling import BoundModel, Check, identity_of, sampler_of
-from velocity.py.api.checks.usage import checked_query
+from velocity.py.api.checks.usage import check_paths, checked_query
 from velocity.py.api.collection import Collection, Filter, Level, Objects
 from velocity.py.api.methods import DefinitionChanges, Timeout
 from velocity.py.api.typed import defaults, origins
 from velocity.py.api.typed.assignments import Assignments
 from velocity.py.api.typed.harmless import harmless_test
-from velocity.py.api.typed.pipelines import stored_projection
+from velocity.py.api.typed.pipelines import selecting_id, stored_projection
 from velocity.py.api.typed.query_checks import checks_of
 from velocity.py.api.typed.results import TypedCASResult, TypedResult, TypedScan
 from velocity.py.api.typed.scope import Scope
@@ -209,12 +209,18 @@ class TypedDocuments[T](PymongoRemedies):
             return fields, self._convert
         fields = stored_projection(self._scope, fields)
         self._check_paths(paths.of_projection(fields))
-        return fields, origins.part_reader(self._collection, self._binding, fields)
+        convert = origins.part_reader(self._collection, self._binding, fields)
+        if (allowed := self._declared.allowed) is not None:  # a strict schema rejects other names
+            specials = {name for each in self._binding.specials for name in each.aliases}
+            fields = selecting_id(fields, specials - allowed)
+        return fields, convert
 
     def _filter(self, filter: Filter, writes: bool = False) -> Any:
         if writes:
             check_filtered_write(filter)
         stored = self._translations.filter(filter)
+        if writes and self._collection._may_be_strict:  # a validated write makes no untyped call
+            check_paths(self._collection, {"filter": stored}, self._may_wait)
         if type(stored) is dict and not self._settled.issuperset(stored):
             self._check_paths(paths.of_filter(stored))
         if doubtful_operands(stored, self._native_types) is None:  # saves a call

@@ -42,6 +42,16 @@ def stored_projection(scope: Scope, fields: Any) -> Any:
     return [_selected(scope, each) for each in fields]
 
 
+def selecting_id(fields: Any, names: Iterable[str]) -> Any:
+    """Return a stored projection with `_id` in place of these names."""
+    renamed = {sign + name: sign + ID for name in names for sign in ("", "-")}
+    if isinstance(fields, dict):
+        return {renamed.get(path, path): kept for path, kept in fields.items()}
+    if isinstance(fields, list):
+        return [renamed.get(path, path) if type(path) is str else path for path in fields]
+    return fields
+
+
 def _selected(scope: Scope, path: Any) -> Any:
     if not isinstance(path, str):
         return path
