@@ -137,10 +137,13 @@ class Stream:
 
     def _with_sorted_ties(self, walk: IndexWalk, steps: Steps) -> Steps:
         sorter, added = self._sorter(), 0
+        last: list[Document] = []
         try:
             for documents in steps:
-                if not added and walk.is_between_ties and walk.is_sorted:
-                    yield documents
+                documents, last = last + documents, []
+                if walk.is_sorted:  # only the last document can have a tie that follows
+                    last = [] if walk.is_between_ties else documents[-1:]
+                    yield documents[: len(documents) - len(last)]
                     continue
                 sorter.add(documents)
                 added += len(documents)
@@ -150,7 +153,7 @@ class Stream:
                         return  # the sort has dropped the next matches
                     sorter, added = self._sorter(), 0
         except IndexGone, NotFoundError:
-            self._unsorted.update(header.id for header in sorter.take(sys.maxsize))
+            self._unsorted.update(header.id for header in (*last, *sorter.take(sys.maxsize)))
             raise
 
     def _sorter(self) -> Sorter:
