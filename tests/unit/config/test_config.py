@@ -1,6 +1,5 @@
 """Settings: the default storage mode, validation errors, and the values passed to the engine."""
 
-import asyncio
 import copy
 import dataclasses
 import os
@@ -10,6 +9,7 @@ import pytest
 
 import velocity
 import velocity.aio
+from support.waiting import run_async
 from velocity import Config, ConfigError, StorageMode
 
 
@@ -70,7 +70,7 @@ def test_asyncio_rejects_a_missing_path():
         await velocity.aio.open(None)
 
     with pytest.raises(ConfigError, match="':memory:'"):
-        asyncio.run(main())
+        run_async(main())
 
 
 IN_MEMORY = [

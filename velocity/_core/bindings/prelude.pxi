@@ -33,6 +33,7 @@ from velocity._core.arguments import AnyTies, as_object, each, has_id_order, nam
 from velocity._core.foreign import plain
 from velocity._core.reprs import lazy_repr, query_result_repr
 from velocity._core.suggestions import similar
+cdef object is_checked
 from velocity._core.usage import check_ids, check_offset, is_checked, misplaced_arguments, reject
 from velocity._core.errors import (
     HANDLES_KEEP_OPEN, NOTHING_CHANGED, BackupError, ConfigError, ConflictError, CorruptionError,

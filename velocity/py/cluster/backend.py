@@ -28,7 +28,8 @@ from velocity.py.cluster.router import ConsistencyRouter
 from velocity.py.cluster.upkeep import Upkeep
 from velocity.py.cluster.writes.steps import prepare_index, prepare_schema
 from velocity.py.config.cluster import ClusterConfig
-from velocity.py.config.settings import VOTERS_FEW, Config
+from velocity.py.config.settings import Config
+from velocity.py.records.enums import VOTERS_FEW
 from velocity.py.runtime.threads import in_greenlet
 from velocity.py.server.clients import NodeHooks
 from velocity.py.server.serving import Server

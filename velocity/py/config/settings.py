@@ -17,7 +17,7 @@ from velocity._core.errors import ConfigError
 from velocity._core.foreign import plain
 from velocity._core.suggestions import similar, unknown_name_error
 from velocity.py.config.values import path_setting, reject, shown, size_of
-from velocity.py.records.enums import Consistency, ModeName, StorageMode, choices
+from velocity.py.records.enums import VOTERS_FEW, Consistency, ModeName, StorageMode, choices
 from velocity.py.records.frozen import frozen_dataclass
 from velocity.py.runtime.deferred import Deferred
 
@@ -31,7 +31,6 @@ else:
 
 FLUSH_INTERVAL_MAX = 86_400.0  # seconds: a day
 REPLICAS_MAX = 99
-VOTERS_FEW, VOTERS_MANY = 3, 5  # the numbers of voters without a replication_factor
 MEGABYTE = 1 << 20
 HISTORY_SIZE = 32 * MEGABYTE
 HISTORY_AGE = 86_400.0  # seconds

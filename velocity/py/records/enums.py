@@ -5,6 +5,8 @@ from typing import Literal
 
 ModeName = Literal["memory-only", "memory-first", "hybrid", "persistent"]
 
+VOTERS_FEW, VOTERS_MANY = 3, 5  # the numbers of voters without a replication_factor
+
 
 class StorageMode(StrEnum):
     """Where documents are stored.

@@ -1,8 +1,6 @@
 # Conversion between documents and Arrow's layout: the rows of a stream, and nested columns.
 # Included by engine.pyx.
 
-from bisect import bisect, insort
-
 from velocity._core.errors import DuplicateKeyError
 
 cdef extern from "value/arrow.h" nogil:
@@ -120,7 +118,7 @@ cdef class _Rows:
         cdef int64_t stamp = record_stamp(document._record), first, last
         if stamp < <int64_t>self.commits[0][0]:
             return False
-        first, last = self.commits[bisect(self.commits, (stamp + 1,)) - 1]
+        first, last = self.commits[bisect_left(self.commits, (stamp + 1,)) - 1]
         # Timestamps from before a rewind of the clock have another phase.
         return stamp <= last and (stamp - first) % STAMP_STEP == 0
 
@@ -133,7 +131,7 @@ cdef class _Rows:
         while low < count and not (last := stamp_of_write(c, w + count - 1)):
             count -= 1
         if first and last:
-            insort(self.commits, (first, last))
+            self.commits.insert(bisect_left(self.commits, (first, last)), (first, last))
         return 0
 
     cdef void release_array(self) noexcept nogil:

@@ -7,7 +7,7 @@ DEF TABLE_INDEXES_MAX = 32
 cdef bytes AFTER_KEY = b"\xfe"  # sorts after all that can follow the key of a value in an entry
 
 
-cdef Py_ssize_t bisect_left(list keys, bytes key) except -1:
+cdef Py_ssize_t bisect_left(list keys, object key) except -1:
     """As in the module `bisect`, whose import would slow down that of the engine."""
     cdef Py_ssize_t middle, low = 0, high = len(keys)
     while low < high:

@@ -46,7 +46,7 @@ from velocity.py.cluster.raft.versions import check_version
 from velocity.py.cluster.state.machine import DocumentStateMachine
 from velocity.py.cluster.state.replica import Reply
 from velocity.py.config.cluster import ClusterConfig, holder_of
-from velocity.py.config.settings import VOTERS_FEW
+from velocity.py.records.enums import VOTERS_FEW
 from velocity.py.runtime.threads import no_op
 from velocity.py.values.clock import commit_time
 

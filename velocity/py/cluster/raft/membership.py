@@ -14,7 +14,7 @@ from velocity.py.cluster.raft.members import Members, pack_members
 from velocity.py.cluster.raft.messages import Kind, Message
 from velocity.py.cluster.raft.settings import settings_of, with_changes, with_settings
 from velocity.py.cluster.raft.versions import VERSION
-from velocity.py.config.settings import VOTERS_FEW, VOTERS_MANY
+from velocity.py.records.enums import VOTERS_FEW, VOTERS_MANY
 
 if TYPE_CHECKING:
     from velocity.py.cluster.raft.consensus import Consensus

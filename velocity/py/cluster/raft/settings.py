@@ -9,7 +9,7 @@ from typing import Any
 
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.raft.placeholders import PLACEHOLDERS, Settings, unpack_settings
-from velocity.py.config.settings import VOTERS_FEW, VOTERS_MANY
+from velocity.py.records.enums import VOTERS_FEW, VOTERS_MANY
 
 DEFAULTS: Settings = dict.fromkeys(["replication_factor", "quorum_size", "default_consistency"])
 _LEVELS = "local", "eventual", "quorum", "strong"
