@@ -243,8 +243,9 @@ def test_several_collections_in_one_file(tmp_path, capsys):
         for name in names:
             db.create_collection(name).put("a", {})
     command = ["export", "-d", str(tmp_path / "data"), *names]
-    assert main([*command, "--id-field", "_id", "-o", str(tmp_path / "out.json")]) == 0
-    assert "plain documents do not name" in capsys.readouterr().err
+    assert main([*command, "--id-field", "_id", "-o", str(tmp_path / "out.json")]) == 2
+    assert "requires exactly one collection" in capsys.readouterr().err
+    assert not (tmp_path / "out.json").exists()
     assert main([*command, "-o", str(tmp_path / "out.xlsx")]) == 0
     sheets = pytest.importorskip("openpyxl").load_workbook(tmp_path / "out.xlsx").sheetnames
     assert sheets == ["n" * 31, "N" * 29 + " 2"]
