@@ -203,6 +203,8 @@ def test_layout_decisions_are_reported(content, load):
 @pytest.mark.slow
 def test_doubtful_rows_are_reported(load):
     assert "line 3: the row has fewer cells" in load("a,b,c\n1,2,3\n4,5").messages
+    for ragged in "a,b,c\n1,2\n3,4,5\n6,7\n", "a,b,c\n1,2\n3,4\n":
+        assert "fewer cells" not in load(ragged).messages
     assert "line 2: a quoted cell spans lines" in load('a,b\n1,"x\n2,y"\n').messages
     assert "line 4 resembles a row of totals" in load(ALL_DATA["a row named total"]).messages
     assert "line 3: the row repeats the header in another" in load("a,b\n1,2\nb,a\n3,4\n").messages

@@ -72,6 +72,7 @@ class Body:
         Raises InputError if the quoting is ambiguous.
         """
         self._short = Occurrences("line", _SHORT.format(option("skip_footer")))
+        self._last_complete = 0  # the line of the last row that has all cells
         self._spanning = Occurrences("line", f"{_SPANNING}. {quote_advice()}")
         self._repeated = repeated_headers("line")
         self._kept = Occurrences("line", "the row equals the header, and is imported as data")
@@ -81,12 +82,15 @@ class Body:
                 block = self._regular(piece, tokenizer.line + 1, totals_line)
                 if block:
                     tokenizer.line += len(block.lines)
+                    self._last_complete = tokenizer.line
                 for each in [block] if block else self._parsed(piece, tokenizer, totals_line):
                     yield self._without_nulls(each) if isinstance(each, Block) else each
         except CorruptInputError as error:
             yield Failure(tokenizer.first_line, error)
         if notes is not None:
-            for each_kind in (self._short, self._spanning, self._repeated, self._kept, self._empty):
+            if 0 < self._last_complete < self._short.first:  # otherwise rows just omit empty cells
+                notes += self._short.notes()
+            for each_kind in (self._spanning, self._repeated, self._kept, self._empty):
                 notes += each_kind.notes()
 
     def _has_quoted_empty(self, piece: str) -> bool:
@@ -118,6 +122,8 @@ class Body:
             if not isinstance(cells, InputError):
                 if tokenizer.line > line:
                     self._check_quotes(line, tokenizer.lines)
+                if len(cells) >= width - self._header.spare:
+                    self._last_complete = line
                 if len(cells) != width or suspects.issuperset(map(str.strip, cells[:2])):
                     cells = self._adjusted(line, cells)
                 if isinstance(cells, InputError) and (

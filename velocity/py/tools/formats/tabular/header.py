@@ -337,15 +337,15 @@ class Occurrences:
 
     def __init__(self, unit: str, text: str) -> None:
         self._unit, self._text = unit, text
-        self._count = self._first = 0
+        self._count = self.first = 0
 
     def add(self, line: int) -> None:
         self._count += 1
-        self._first = self._first or line
+        self.first = self.first or line
 
     def notes(self) -> list[str]:
         others = f" and {self._count - 1} more" if self._count > 1 else ""
-        return [f"{self._unit} {self._first}{others}: {self._text}"] if self._count else []
+        return [f"{self._unit} {self.first}{others}: {self._text}"] if self._count else []
 
 
 def keep_advice() -> str:
