@@ -52,6 +52,8 @@ class ModelledBackend(ReplicatedBackend):
 class ReplicaNode:
     """The part of Node that ReplicatedBackend uses. The world advances while a call waits."""
 
+    divergence = failure = left = None
+
     def __init__(self, world: Any, name: str, settings: dict[str, Any], skew: int) -> None:
         self.world, self.name, self._settings = world, name, settings
         self.skew = skew  # of its wall clock, in ns
@@ -137,6 +139,9 @@ class ReplicaNode:
 
     def unavailable(self, outcome: str) -> UnavailableError:
         return UnavailableError("the call has timed out", outcome)
+
+    def lag(self) -> float:
+        return 0.0
 
     def check_serving(self) -> None:
         """Do nothing: a simulated node always serves."""
