@@ -35,7 +35,6 @@ def mistakes(part):
         *((OWN_ID, name, ("ada", OTHER_ID), {}) for name in ("put", "replace", "update")),
         *((OWN_ID, name, ("new", OTHER_ID), {}) for name in ("insert", "setdefault")),
         (OWN_ID, "put", (Document("new", OTHER_ID),), {}),
-        (OWN_ID, "put", ("7", {"_id": 7}), {}),
         (OWN_ID, "update", ("new", OTHER_ID), {"upsert": True}),
         (OWN_ID, "update_where", ({}, OTHER_ID), {}),
         (OWN_ID, "compare_and_swap", ("new", None, OTHER_ID), {}),
@@ -178,6 +177,7 @@ def test_add_uses_the_id_of_its_document(db):
 
 def test_dotted_names_and_the_own_id_can_be_stored(db):
     users = db["users"]
+    users.put("7", {"_id": 7})  # as the import of a MongoDB dump stores it
     users.put("a", {"_id": "a", **DOTTED})
     users.update("a", {"_id": "a", "hosts": {"a.example": 1}})
     users.update("a", {"$set": {"n": 1}})

@@ -12,7 +12,7 @@ cdef inline bint is_stored(object fields) except -1:
 
 
 cdef int check_own_id(object id, object fields) except -1:
-    if "_id" in fields and not (isinstance(fields["_id"], str) and fields["_id"] == id):
+    if "_id" in fields and str(fields["_id"]) != id:
         reject(SchemaError(
             f"the field '_id' must be the document's id, got {fields['_id']!r:.80}",
             remedy="Remove the field, or pass its value as the id"))
