@@ -45,11 +45,6 @@ def advisory() -> contextlib.suppress:
     return contextlib.suppress(VelocityError, MemoryError)
 
 
-def _warn(message: str) -> None:
-    if is_checked():
-        warn_application(message)
-
-
 def warn_application(message: str, category: type[Warning] = UsageWarning) -> None:
     """Issue a warning for the line that has called the library."""
     warnings.warn(message, category, skip_file_prefixes=_LIBRARY_FILES)

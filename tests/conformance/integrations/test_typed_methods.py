@@ -9,7 +9,7 @@ import pytest
 
 import velocity
 from support.waiting import DEADLINE, run_async
-from velocity import NotFoundError, SchemaError, UsageWarning
+from velocity import NotFoundError, QueryError, SchemaError
 
 pytestmark = pytest.mark.needs("atomic")
 
@@ -205,7 +205,7 @@ def test_asyncio(scratch):
             assert (await jobs.find_one_and_update({}, {"state": "x"}, sort="-n")).id == "b"
             assert await jobs.pop("a") == Job(4, id="a") and await jobs.pop("a", None) is None
             assert await jobs.distinct("n") == [1, 2, 5] and await jobs.get("a", 0) == 0
-            with pytest.warns(UsageWarning, match="top-level field"):
+            with pytest.raises(QueryError, match="top-level field"):
                 await jobs.update("b", {"a.b": 1})
             await jobs.clear()
             assert await jobs.items() == []
@@ -213,19 +213,12 @@ def test_asyncio(scratch):
     run_async(main())
 
 
-@pytest.mark.needs("synchronous_api")
-def test_usage_warnings_point_to_the_caller(db, jobs):
+def test_a_dotted_name_in_a_plain_update_is_rejected(jobs):
     jobs.put("a", Job(1))
-    jobs.find({}, sort={"n": 1})
-
-    for call in (
-        lambda: jobs.find({}, sort={"n": 1}),
-        lambda: jobs.update("a", {"a.b": 1}),
-        lambda: jobs.find_one_and_update({}, {"a.b": 1}),
-    ):
-        with pytest.warns(UsageWarning) as caught:
-            call()
-        assert [each.filename for each in caught] == [__file__]
+    for write in jobs.update_where, jobs.find_one_and_update:
+        with pytest.raises(QueryError, match="top-level field"):
+            write({}, {"a.b": 1})
+    assert jobs.untyped["a"].version == 1
 
 
 def test_dataclass_field_without_init_is_restored(db):

@@ -188,7 +188,7 @@ def test_the_revision_field_is_not_stored_or_queried(db, leases):
     with pytest.raises(QueryError, match="revision, which cannot be queried"):
         typed(db).find({"revision": result.revision})
     with pytest.raises(SchemaError, match="was read with fields="):
-        typed(db).compare_and_swap("a", value=typed(db).find_one({}, fields=["other"]))
+        typed(db).compare_and_swap("a", value=typed(db).find_one({}, fields=["_id"]))
 
 
 @pytest.mark.parametrize("bad", [1, True, b"1-1", "", "1", "0-1", "A-1", "01-1", "f" * 17 + "-1"])

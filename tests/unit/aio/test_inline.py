@@ -140,6 +140,7 @@ def test_results_and_errors_are_those_of_the_blocking_calls(run, settings):
 
 def test_a_declined_call_has_no_effect_and_is_counted_once(run):
     async def test(db, jobs):
+        await jobs.find_one_and_update({"state": "absent"}, {"n": 0}, sort="n")  # caches its plan
         count_calls(jobs._sync._engine)
         new = {"state": "new"}
         assert await uses_thread(jobs.put("a", {"n": 0}))

@@ -18,6 +18,10 @@ AT = datetime(2024, 1, 1, tzinfo=UTC)
 ONE = Decimal(1)
 
 
+class Options(dict):
+    """The keyword arguments of a call."""
+
+
 class Line(pydantic.BaseModel, ser_json_timedelta="float"):
     price: Decimal = ONE
     seconds: timedelta = timedelta(0)
@@ -92,9 +96,9 @@ REJECTED = [
     ("count", {"lines": {"$elemMatch": {"price": {"$lt": ONE}}}}),
     ("count", {"prices": [ONE]}),
     ("count", {"$expr": {"$gt": ["$total", "$rate"]}}),
-    ("find", {}, "-total"),
-    ("cursor", {}, [("lines.price", 1)]),
-    ("find_one_and_delete", {}, "wait"),
+    ("find", {}, Options(sort="-total")),
+    ("cursor", {}, Options(sort=[("lines.price", 1)])),
+    ("find_one_and_delete", {}, Options(sort="wait")),
     ("delete_where", {"total": {"$lt": ONE}}),
     ("watch", {"total": {"$lt": ONE}}),
     ("update", "a", {"$max": {"total": ONE}}),
@@ -112,8 +116,8 @@ REJECTED = [
         "a",
         [{"$set": {"lines": {"$filter": {"input": "$lines", "cond": "$$this.price"}}}}],
     ),
-    ("find", {}, "lines"),
-    ("find", {}, None, None, 0, {"rate": {"$max": "$prices"}}),
+    ("find", {}, Options(sort="lines")),
+    ("find", {}, Options(fields={"rate": {"$max": "$prices"}})),
     ("count", {"$expr": {"$gt": [{"$add": ["$rate", ONE]}, 1]}}),
     ("count", {"$jsonSchema": {"properties": {"total": {"minimum": 5}}}}),
     ("aggregate", [{"$lookup": {"from": "x", "as": "x", "pipeline": [{"$match": ABOVE_ONE}]}}]),
@@ -126,8 +130,9 @@ REJECTED = [
 @pytest.mark.parametrize("call", REJECTED, ids=[call[0] for call in REJECTED])
 def test_comparison_as_text_is_rejected(orders, call):
     orders["a"] = Order(total=ONE)
+    *args, options = call[1:] if type(call[-1]) is Options else (*call[1:], {})
     with pytest.raises(QueryError, match="stored as strings"):
-        getattr(orders, call[0])(*call[1:])
+        getattr(orders, call[0])(*args, **options)
     assert orders.untyped["a"].version == 1
 
 

@@ -55,12 +55,12 @@ class _Steps(NamedTuple):
     write: Callable[[], Any]
 
 
-def _unless_on_loop[**P, R](read: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
+def _unless_on_loop[R](read: Callable[..., R], *args: Any) -> R:
     """Replaces the reads that a write may need. The pairs of `put_many` are built in a thread."""
     try:
         asyncio.get_running_loop()
     except RuntimeError:
-        return read(*args, **kwargs)
+        return read(*args)
     raise WouldBlock
 
 
@@ -85,8 +85,8 @@ class AsyncTypedDocuments[Sync: TypedDocuments[Any], T](AsyncWrapper[Sync]):
         self._planner: Any = copy.copy(sync)
         self._planner._direct, self._planner._may_wait = None, False
         vars(self._planner).update(_call=_plan, _steps=_Steps)
-        self._planner._read_stored = partial(_unless_on_loop, sync._read_stored)
-        self._planner._read_definition = partial(_unless_on_loop, sync._read_definition)
+        for read in "_read_stored", "_read_definition":
+            setattr(self._planner, read, partial(_unless_on_loop, getattr(sync, read)))
 
     def _method(self, name: str) -> Callable[..., Any]:
         """Return the untyped method of this name."""

@@ -166,7 +166,8 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
             return self._steps(otherwise) if found is None else found.version
 
         stored = {ID: key} | {path: {"$exists": True} for path in starts}
-        return self._call("find_one_and_update", version, stored, update, fields=[ID], **options)
+        fields = [ID] if self.untyped._intercepts else None  # it saves only a transfer
+        return self._call("find_one_and_update", version, stored, update, fields=fields, **options)
 
     def _swap_validated(self, validate: Validate, request: CASRequest, **options: Any) -> CASResult:
         run = partial(validated_writes.swap, request=request, validate=validate)

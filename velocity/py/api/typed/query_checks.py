@@ -47,7 +47,6 @@ _NEUTRAL: dict[str, tuple[Any, ...]] = {
     **dict.fromkeys(("$push", "$addToSet", "$pull", "$pullAll", "$pop"), _EMPTY),
     **dict.fromkeys(("$min", "$max", "$rename", MATCHED, SORTED, READ), ()),
 }
-_NONE = frozenset[str]()
 _WITH_PATH_OPERANDS = frozenset({"$rename", "$pull"})
 
 
@@ -63,7 +62,7 @@ class QueryChecks:
     def __init__(self, rule: FieldRule, binding: Binding[Any], passed: set[Check]) -> None:
         self._rule, self._binding, self._root, self._passed = rule, binding, binding.root, passed
         self.settled: defaultdict[str, set[str]] = defaultdict(set, {MATCHED: {ID}})
-        self._starts: dict[tuple[str, str], str] = {}
+        self._starts: dict[tuple[str, str], str] = {}  # by operator and path; "" if it has none
 
     def of_query(self, uses: Iterable[Use]) -> list[Check]:
         checks = []
@@ -80,35 +79,35 @@ class QueryChecks:
     def of_update(self, update: Any, array_filters: Any) -> tuple[list[Check], list[str]]:
         """Also return the paths at which the update starts from a default, if that is missing."""
         if type(update) is dict and array_filters is None:
-            settled = self.settled.get
-            for operator, changes in update.items():
-                if type(changes) is dict and not settled(operator, _NONE).issuperset(changes):
-                    break
-            else:
-                return [], []
+            if (known := self._known_starts(update)) is not None:
+                return [], known
         checks, starts = [], []
         for kind, path, _ in paths.of_update(update, array_filters):
-            if (start := self._starts.get((kind, path))) is None:
-                start = self._start_of(kind, path)
+            self._require_declared(path)
+            start = max(self._defaults(kind, path), key=len, default="")
             starts += [start] if start else []
             if kind == "$currentDate":
                 checks += self._open([(_naive_times, path)])
-            elif not start and kind.startswith("$") and kind not in _WITH_PATH_OPERANDS:
-                self._settle(kind, path)
+            elif kind not in _WITH_PATH_OPERANDS and len(self._starts) < CHECKS_MAX:
+                self._starts[kind, path] = start
         return checks, starts
+
+    def _known_starts(self, update: dict[str, Any]) -> list[str] | None:
+        """Return None unless each operator has been used with each of its paths."""
+        starts = []
+        for operator, changes in update.items():
+            if type(changes) is dict and str(operator).startswith("$"):
+                for path in changes:
+                    if (start := self._starts.get((operator, path))) is None:
+                        return None
+                    if start:
+                        starts.append(start)
+        return starts
 
     def require_declared(self, uses: Iterable[Use]) -> None:
         """Check only the names, for a call that does not depend on the stored documents."""
         for use in uses:
             self._require_declared(use.path)
-
-    def _start_of(self, kind: str, path: str) -> str:
-        """Return the longest part of a path whose default matters to an update, or ""."""
-        self._require_declared(path)
-        start = max(self._defaults(kind, path), key=len, default="")
-        if len(self._starts) < CHECKS_MAX:
-            self._starts[kind, path] = start
-        return start
 
     def _of_use(self, use: Use) -> list[Check]:
         kind, path, condition = use
@@ -132,8 +131,8 @@ class QueryChecks:
                 is_final &= kind == SORTED or forms == {_AWARE}
                 operands = [None] if kind == SORTED else forms
                 checks += [(_other_form, path, each) for each in operands]
-        if not (checks := self._open(checks)) and is_final:
-            self._settle(kind, path)
+        if not (checks := self._open(checks)) and is_final and len(self.settled[kind]) < CHECKS_MAX:
+            self.settled[kind].add(path)
         return checks
 
     def _require_declared(self, path: str) -> None:
@@ -155,10 +154,6 @@ class QueryChecks:
             if rule and neutral is not None and kind != "$setOnInsert":
                 if not _is_one_of(rule.default, (None, MISSING, *neutral)):
                     yield ".".join(names)
-
-    def _settle(self, kind: str, path: str) -> None:
-        if len(self.settled[kind]) < CHECKS_MAX:
-            self.settled[kind].add(path)
 
     def _open(self, checks: list[Check]) -> list[Check]:
         return [each for each in checks if each not in self._passed]
