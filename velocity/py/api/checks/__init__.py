@@ -1,1 +1,0 @@
-"""Checks that reject or warn of calls that are probably mistakes."""

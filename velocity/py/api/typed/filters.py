@@ -94,7 +94,7 @@ def stored_sort(scope: Scope, sort: Any) -> Any:
         require_order("sorting", name, place)
         order.append((path, direction))
         renamed |= path != name
-    return order if renamed or isinstance(sort, Mapping) else sort  # a dict may cause a warning
+    return order if renamed or isinstance(sort, Mapping) else sort
 
 
 def _operand(place: Place, value: Any) -> Any:
