@@ -1,0 +1,1 @@
+"""Checks that reject the calls that are mistakes."""
