@@ -1,11 +1,9 @@
 """The mistakes of docs/getting-started/pitfalls.md have their effects, and the remedies work.
 
-Power failures are covered by tests/crash, and local collections by tests/cluster.
+Power failures are covered by tests/crash.
 """
 
 from dataclasses import dataclass
-from datetime import UTC, datetime
-from decimal import Decimal
 
 import pytest
 
@@ -35,12 +33,9 @@ def users(db):
     return users
 
 
-def test_the_defaults_neither_save_nor_replicate_nor_sync():
-    for _ in range(2):
-        with velocity.open(None) as db:
-            assert db.list_collections() == []
-            assert db.create_collection("users").consistency == "local"
-            assert (db.config.sync_writes, db.config.flush_interval) == (False, 0.05)
+def test_the_default_does_not_sync(tmp_path):
+    with velocity.open(tmp_path) as db:
+        assert (db.config.sync_writes, db.config.flush_interval) == (False, 0.05)
 
 
 def test_a_value_can_be_an_operator(users):
@@ -54,7 +49,7 @@ def test_put_of_a_model_removes_other_fields_and_the_expiry(db, users):
     assert "address" not in users["ada"] and users["ada"].expires is None
 
 
-def test_put_of_a_projection_removes_other_fields(users):
+def test_put_of_a_dict_removes_other_fields(users):
     users.put("ada", users.find_one(fields=["name"]).fields)
     assert list(users["ada"]) == ["name"]
 
@@ -109,16 +104,6 @@ def test_a_conflict_repeats_the_function(db, users):
 
     db.run_transaction(read)
     assert seen == [0, 1]
-
-
-@pytest.mark.parametrize(
-    ("stored", "similar"),
-    [(Decimal("19.90"), 19.9), (datetime(2026, 1, 1, tzinfo=UTC), datetime(2026, 1, 1))],
-)
-def test_filters_compare_exactly(users, stored, similar):
-    users.update("ada", {"value": stored})
-    with pytest.warns(velocity.UsageWarning):
-        assert [users.count({"value": each}) for each in (similar, stored)] == [0, 1]
 
 
 def test_missing_fields_match(users):

@@ -270,7 +270,7 @@ class DatabaseLockedError(VelocityError):
 
 
 class UsageWarning(UserWarning):
-    """A call is valid, but probably does not do what was intended. The message names another."""
+    """An export or a typed write has not kept a value as it was given."""
 
 
 class PerformanceWarning(UserWarning):
