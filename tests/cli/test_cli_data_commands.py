@@ -149,6 +149,7 @@ def test_search(run, monkeypatch):
     assert "fulltext=True" in run("search", "users", "ada", code=2)
     monkeypatch.setattr(search, "on_terminal", lambda: True)
     assert "  The <b>quick</b> & brown fox" in run("search", "articles", "fox")
+    assert [hit["id"] for hit in parsed(run("search", "articles", "fox", "--json"))] == ["fox"]
 
 
 def test_watch_resumes_after_each_line(run):

@@ -9,6 +9,7 @@ from velocity.py.tools.cli.common.options import (
     add_collection,
     add_command,
     add_database,
+    add_json,
     comma_separated,
 )
 from velocity.py.tools.cli.common.table import on_terminal
@@ -42,6 +43,7 @@ def add_commands(commands: Any) -> None:
     parser.add_argument(
         "--limit", type=int, metavar="N", help="maximum number of documents (default: all)"
     )
+    add_json(parser, "output JSON lines, even on a terminal")
 
 
 def run_search(options: argparse.Namespace) -> int:
