@@ -160,7 +160,9 @@ def test_an_error_names_the_file_only_if_the_setting_is_from_it():
         serve_config(None, "-d", "data", "--config", "")
 
 
-@pytest.mark.parametrize("toml", ['storage_mode = "memory-only"', 'data_dir = "data"'])
+@pytest.mark.parametrize(
+    "toml", ['storage_mode = "memory-only"', 'data_dir = "data"', 'cache_size = "16MB"']
+)
 def test_bench_uses_its_own_directory(toml, monkeypatch):
     monkeypatch.setenv("VELOCITY_DATA_DIR", "data")
     Path("f.toml").write_text(toml)

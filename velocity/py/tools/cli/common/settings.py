@@ -86,7 +86,7 @@ class Settings:
         settings = {**defaults, **_nested({name: self.get(name) for name in self._given})}
         if unknown := {name: settings[name] for name in settings if name not in _NAMES}:
             self._build(unknown)  # raises, so a misspelt data_dir is not reported as missing
-        if settings["storage_mode"] == StorageMode.MEMORY_ONLY:
+        if settings.get("storage_mode") == StorageMode.MEMORY_ONLY:
             settings["data_dir"] = self._data_dir_in_memory()
         elif "data_dir" not in defaults:
             settings["data_dir"] = self.data_dir()

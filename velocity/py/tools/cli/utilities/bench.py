@@ -98,8 +98,8 @@ def _config(options: argparse.Namespace, directory: str) -> Config:
     settings = Settings(options)
     settings.add_flag("sync_writes", options.sync_writes or None, "--sync-writes")
     settings.discard("data_dir")
-    mode = StorageMode.MEMORY_ONLY if settings.get("evict") else StorageMode.MEMORY_FIRST
-    return settings.config(storage_mode=mode, data_dir=directory)
+    mode = {"storage_mode": StorageMode.MEMORY_ONLY} if settings.get("evict") else {}
+    return settings.config(data_dir=directory, **mode)
 
 
 def _load_results(path: str) -> Results:
