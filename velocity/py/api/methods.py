@@ -454,28 +454,13 @@ def intercepted[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     has_paths = method.target is Target.COLLECTION and method.name in WITH_PATHS
     at = QUERIES[method.name][0] if queries else 0
     check, has_operations = CHECKS.get(method.name), method.takes_operations
-    projects = "fields" in (function.__kwdefaults__ or ())
+    is_bounded, projects = method.bounded, "fields" in (function.__kwdefaults__ or ())
 
     @wraps(function)
     def call(handle: Any, /, *args: Any, **kwargs: Any) -> T:
+        if kwargs and is_bounded and (timeout := kwargs.pop("timeout", None)) is not None:
+            return Limits(timeout).run(call, handle, *args, **kwargs)
         if check:
-            check(handle.name, *args, **kwargs)
-        if writes or (may_output and own_blocks() and _has_output(*args, **kwargs)):
-            check_write(handle)
-        if has_paths and handle._may_be_strict:
-            check_paths_of_call(handle, method.name, args, kwargs)
-        if queries and needs_review(handle, args[at] if at < len(args) else kwargs.get(queries)):
-            args = checked_call(handle, method.name, args, kwargs)
-        if handle._intercepts:
-            result: T = handle._intercept(method, function, args, kwargs)
-            return result
-        return run(handle, *args, **kwargs)
-
-    @wraps(function)
-    def bounded_call(handle: Any, /, *args: Any, timeout: Timeout = None, **kwargs: Any) -> T:
-        if timeout is not None:
-            return Limits(timeout).run(bounded_call, handle, *args, **kwargs)
-        if check:  # as in `call`, to save its frame
             check(handle.name, *args, **kwargs)
         elif has_operations:
             args = tuple(map(partial(checked_operations, handle), args))
@@ -492,6 +477,6 @@ def intercepted[**P, T](function: Callable[P, T]) -> Callable[P, T]:
             result = run(handle, *args, **kwargs)
         return as_parts(handle.name, kwargs.get("fields"), result) if projects else result
 
-    wrapper: Callable[..., T] = bounded_call if method.bounded else call
+    wrapper: Callable[..., T] = call
     is_definition = method.changes_catalog and method.target is Target.COLLECTION
     return DefinitionChanges.noting(wrapper) if is_definition else wrapper

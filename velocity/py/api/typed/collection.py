@@ -255,7 +255,6 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         self._sampler.expire()
         return count
 
-    @takes_keywords
     def create_index(
         self,
         fields: IndexFields,
