@@ -10,6 +10,7 @@ import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import UTC, date, datetime, timedelta
 from enum import Enum
+from functools import lru_cache
 from typing import Any, ClassVar, Protocol
 
 Default = Callable[[Any], Any]
@@ -168,6 +169,20 @@ def fields_of(value: Any) -> Mapping[str, Any] | None:
         fields: Mapping[str, Any] = value.model_dump()
         return fields
     return None
+
+
+def showing_id(value: Any) -> Any:
+    """Return the fields of an instance if one of them may be `_id`, and otherwise the value."""
+    kind: Any = type(value)
+    return fields_of(value) if _may_have_id(kind) else value
+
+
+@lru_cache
+def _may_have_id(kind: Any) -> bool:
+    if hasattr(kind, "model_fields"):
+        return bool(getattr(kind, "model_config", {}).get("serialize_by_alias"))
+    names = getattr(kind, "__struct_encode_fields__", ())
+    return "_id" in getattr(kind, "__dataclass_fields__", names)
 
 
 def _encoded(struct: Any) -> dict[str, Any]:

@@ -5,6 +5,7 @@ import pickle
 from contextlib import nullcontext
 from dataclasses import dataclass
 
+import pydantic
 import pytest
 
 from support.waiting import run_async
@@ -18,6 +19,20 @@ FILTER, PART = (QueryError, r"Pass \{\}"), (SchemaError, "read with fields=")
 WAYS = ["collection", "database", "transaction"]
 
 pytestmark = pytest.mark.needs("atomic", "queries_in_transactions")
+
+
+@dataclass
+class WithId:
+    _id: str
+
+
+class WithAlias(pydantic.BaseModel, serialize_by_alias=True):
+    id: str = pydantic.Field(alias="_id")
+
+
+class Patch(pydantic.BaseModel):
+    name: str = ""
+    n: int = 0
 
 
 def mistakes(part):
@@ -35,6 +50,9 @@ def mistakes(part):
         *((OWN_ID, name, ("ada", OTHER_ID), {}) for name in ("put", "replace", "update")),
         *((OWN_ID, name, ("new", OTHER_ID), {}) for name in ("insert", "setdefault")),
         (OWN_ID, "put", (Document("new", OTHER_ID),), {}),
+        *((OWN_ID, name, ("ada", WithId("ann")), {}) for name in ("put", "update")),
+        (OWN_ID, "put", ("ada", WithAlias(_id="ann")), {}),
+        ((SchemaError, "not set"), "compare_and_swap", ("ada", None, Patch(n=1), 1), {}),
         (OWN_ID, "update", ("new", OTHER_ID), {"upsert": True}),
         (OWN_ID, "update_where", ({}, OTHER_ID), {}),
         (OWN_ID, "compare_and_swap", ("new", None, OTHER_ID), {}),
@@ -124,7 +142,7 @@ def test_each_mistake_raises_with_asyncio(scratch, way):
     run_async(main())
 
 
-def test_a_typed_handle_requires_a_filter(db):
+def test_a_typed_handle_requires_a_filter_and_an_entire_document(db):
     @dataclass
     class User:
         name: str
@@ -134,6 +152,8 @@ def test_a_typed_handle_requires_a_filter(db):
         if error is FILTER:
             with pytest.raises(QueryError, match=FILTER[1]):
                 getattr(users, name)(*args, **kwargs)
+    with pytest.raises(SchemaError, match=PART[1]):
+        users.put("ada", db["users"].find_one(fields=["name"]))
     assert_unchanged(db["users"].values())
 
 
@@ -171,6 +191,8 @@ def test_add_uses_the_id_of_its_document(db):
         assert tx.add("users", {"_id": "eve"}) == "eve"
     assert (own, len(generated)) == ("bob", 26)
     assert users.find_one({"_id": "ann"}) == {"n": 1} and users["bob"] == {} == users["eve"].fields
+    assert users.add_many([WithId("c"), WithAlias(_id="d")]) == ["c", "d"]
+    assert users.add(WithId("e")) == "e" and users["e"] == {}
     with pytest.raises(SchemaError, match="id must be a string"):
         users.add({"_id": 7})
 

@@ -30,7 +30,7 @@ import sys
 from collections.abc import Mapping
 
 from velocity._core.arguments import AnyTies, as_object, each, has_id_order, name_bytes
-from velocity._core.foreign import plain
+from velocity._core.foreign import plain, showing_id
 from velocity._core.reprs import lazy_repr, query_result_repr
 from velocity._core.suggestions import similar
 cdef object is_checked

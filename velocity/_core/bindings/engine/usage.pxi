@@ -34,9 +34,9 @@ cdef inline bint is_ordinary_update(object update) except -1:
 
 cpdef int check_update(object update, object id=None) except -1:
     """Reject fields to merge that no query could find afterwards."""
-    if is_ordinary_update(update) or is_stored(update) or not isinstance(update, Mapping):
+    if is_ordinary_update(update) or is_stored(update):
         return 0
-    if has_operators(update):
+    if not isinstance(update := showing_id(update), Mapping) or has_operators(update):
         return 0
     if (name := dotted_name(update)) is not None:
         reject(QueryError(
@@ -67,7 +67,7 @@ cpdef int check_replacement(object collection, object id, object fields) except 
                 f"cannot write document {id!r} in {collection!r}: it was read with fields=, and "
                 "would remove the other fields",
                 remedy="Read the entire document, or pass the fields to change to update()"))
-    if isinstance(fields, Mapping) and not is_stored(fields):
+    if not is_stored(fields) and isinstance(fields := showing_id(fields), Mapping):
         check_own_id(id, fields)
     return 0
 
@@ -96,25 +96,26 @@ cpdef int check_swap(object collection, object id, object expected, object value
         check_condition(expected)
     if replace or (expected is None and not version and revision is None):
         return check_replacement(collection, id, value)
+    if type(value) is not dict and without_unset(value) is not value:
+        reject(SchemaError(
+            f"the swap would reset the fields that were not set in the {type(value).__name__}",
+            remedy="Pass its model_dump(exclude_unset=True), or model_dump() for all fields"))
     return check_update(value, id)
 
 
-def checked_pair(collection, pair):
+cpdef object checked_pair(object collection, object pair):
     """Check an item of put_many, and return it. The write reports a malformed one."""
-    if type(pair) is Document:
-        check_replacement(collection, pair, None)
-    elif isinstance(pair, (tuple, list)) and len(pair) == 2:
+    if isinstance(pair, (tuple, list)) and len(pair) == 2:
         check_replacement(collection, pair[0], pair[1])
+    else:
+        check_replacement(collection, pair, None)
     return pair
 
 
 def check_pairs(collection, pairs):
     """Check a list of such items."""
     for pair in pairs:
-        if type(pair) is tuple and len(<tuple>pair) == 2:
-            check_replacement(collection, (<tuple>pair)[0], (<tuple>pair)[1])
-        else:
-            checked_pair(collection, pair)
+        checked_pair(collection, pair)
 
 
 def checked_operation(operation, with_checked_filter):

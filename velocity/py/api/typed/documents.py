@@ -11,7 +11,13 @@ from typing import TYPE_CHECKING, Any, overload
 from uuid import UUID
 
 from velocity._core.document import Document
-from velocity._core.engine import CASResult, check_filtered_write, check_update, doubtful_operands
+from velocity._core.engine import (
+    CASResult,
+    check_filtered_write,
+    check_replacement,
+    check_update,
+    doubtful_operands,
+)
 from velocity._core.errors import (
     DuplicateKeyError,
     NotFoundError,
@@ -190,6 +196,8 @@ class TypedDocuments[T](PymongoRemedies):
                     remedy="Pass the instance alone to use its own id, or clear its id field to "
                     "store a copy",
                 )
+        if overwrites and type(value) is Document:
+            check_replacement(self._name, id, value)
         if overwrites and (origins.TRACKED or self._parts or self._marks_parts):
             origins.check_overwrite(self._collection, binding, id, value)
         read_stored = self._read_stored if overwrites else None

@@ -11,7 +11,7 @@ from velocity._core.arguments import each
 from velocity._core.document import Document
 from velocity._core.engine import as_pair
 from velocity._core.errors import SchemaError
-from velocity._core.foreign import Fields, TimeToLive
+from velocity._core.foreign import Fields, TimeToLive, showing_id
 from velocity._core.limits import checked
 from velocity.py.api.backend import Op, OpKind
 from velocity.py.api.writes.outcomes import finishing
@@ -65,8 +65,9 @@ def write_all(
 
 def with_id(fields: Fields) -> tuple[str, Fields]:
     """Return the id and the fields that `add` inserts."""
-    if (type(fields) is dict or isinstance(fields, Mapping)) and ID in fields:
-        others = dict(fields)
+    given = fields if type(fields) is dict else showing_id(fields)
+    if isinstance(given, (dict, Mapping)) and ID in given:
+        others = dict(given)
         return others.pop(ID), others
     return new_id(), fields
 
