@@ -148,6 +148,20 @@ def test_a_schema_converts_strings_for_times(scratch):
     assert db.run_transaction(lambda tx: tx.count("events", {"at": TEXT})) == 1
     assert db.batch([BatchOperation("delete", "events", filter={"at": {"$ne": TEXT}})]) == [0]
     assert not events.delete_where({"at": {"$ne": TEXT}})
+    for text in "2026-03", "2026/03/01", "3/1/2026":
+        with pytest.raises(QueryError, match="invalid operand"):
+            events.delete_where({"at": {"$ne": text}})
+
+
+@pytest.mark.needs("atomic", "queries_in_transactions")
+def test_a_converted_operand_finds_the_writes_of_its_transaction(scratch):
+    db = scratch.open()
+    db.create_collection("events", EVENTS)
+    with db.transaction() as tx:
+        assert tx.find_one("events", {"at": TEXT}) is None
+        tx.put("events", "a", {"at": TEXT})
+        for _ in range(3):
+            assert tx.find_one("events", {"at": TEXT}).id == "a"
 
 
 @pytest.mark.needs("native_types", "atomic")

@@ -355,6 +355,8 @@ cdef class TransactionBase:
             return UNSEEN
         if written and type(written) is not DocumentTable:
             return UNSEEN
+        if checked_operands(<QueryBase?>c, filter) is not filter:  # the schema has converted one
+            return UNSEEN
         filter = (<dict>filter).copy()
         document = c.find_one(filter)
         if document is not None and document.id in written:

@@ -8,7 +8,7 @@ from cpython.number cimport PyIndex_Check
 DEF OPERAND_DEPTH_MAX = 16
 DEF OPERANDS_MAX = 256     # examined in one filter
 DEF EXACT_SCALE = 65536.0  # a float counts as exact if this multiple is an integer
-DEF DATE_LENGTH = 10
+DEF YEAR_DIGITS = 4
 
 cdef frozenset COMPARING = frozenset(
     "$and $or $nor $eq $ne $gt $gte $lt $lte $in $nin $all $not $elemMatch".split())
@@ -87,17 +87,15 @@ cdef inline bint is_convertible(str path, const operand_search *s) except -1:
 cdef inline bint may_be_typed(object value, const operand_search *s) except -1:
     """Whether a string starts like a date, or could be a decimal in a collection that has any."""
     cdef str text = <str>value
-    cdef Py_ssize_t i, length = PyUnicode_GET_LENGTH(text)
+    cdef Py_ssize_t i
     cdef Py_UCS4 each
-    if length >= DATE_LENGTH and text[4] == u"-" and text[7] == u"-":
-        return True
-    if not s.native_types:
-        return False
-    for i in range(length):
+    for i in range(PyUnicode_GET_LENGTH(text)):
         each = text[i]
-        if not (u"0" <= each <= u"9" or each in u"+-.eE"):
+        if 0 < i <= YEAR_DIGITS and each in u"-/":
+            return True
+        if not (u"0" <= each <= u"9" or (s.native_types and each in u"+-.eE")):
             return False
-    return True
+    return s.native_types
 
 
 cdef inline bint is_id_field(str name) except -1:
@@ -108,7 +106,7 @@ cdef int check_id_operand(object value, bint takes_list, int depth) except -1:
     """Values of other classes, such as patterns and UUIDs, can stand for strings."""
     if isinstance(value, str) or depth > OPERAND_DEPTH_MAX:
         return 0
-    if isinstance(value, dict) and has_dollar_name(<dict>value):
+    if isinstance(value, dict) and has_operators(value):
         for name, item in (<dict>value).items():
             if name in COMPARING:
                 check_id_operand(item, name in ("$in", "$nin", "$all"), depth + 1)
@@ -118,15 +116,10 @@ cdef int check_id_operand(object value, bint takes_list, int depth) except -1:
     elif (value is None or PyIndex_Check(value)
           or isinstance(value, (float, bytes, datetime, dict, list, tuple))):
         remedy = "Use {'$in': ids}" if isinstance(value, (list, tuple)) else "Use str(id)"
+        if value is None:
+            remedy = "Omit the condition if there is no id"
         reject(QueryError(f"an operand of '_id' must be a string, got {value!r:.80}. {remedy}"))
     return 0
-
-
-cdef bint has_dollar_name(dict value) except -1:
-    for name in value:
-        if isinstance(name, str) and name.startswith("$"):
-            return True
-    return False
 
 
 cdef set add_compared(set found, object expression, int depth, operand_search *s):
