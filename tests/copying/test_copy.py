@@ -12,6 +12,7 @@ import velocity
 from examples.sqlite_backend.velocity_sqlite import SQLiteBackend
 from support.copying import MARKER, ODD, churn, contents, documents, fill, interrupt
 from velocity._core.engine import make_documents
+from velocity._core.usage import unchecked
 from velocity.py.embedded.metadata import QUEUE_RULES, read_metadata
 from velocity.py.tools.copying import mirror, pages, writer
 
@@ -341,3 +342,9 @@ def test_the_jobs_of_a_queue_can_move_to_a_backend_without_rules(source, tmp_pat
         queue.jobs.export_file(path := tmp_path / "jobs.jsonl")
         target.create_collection("ruled").import_file(path)
         assert target.queue("ruled").claim().body == 1
+
+
+def test_a_stored_wildcard_index_is_kept(source, target):
+    unchecked(source["things"].create_index, "$**")  # as a stored Raft entry does
+    velocity.copy(source, target)
+    assert contents(target) == contents(source)

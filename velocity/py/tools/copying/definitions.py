@@ -1,6 +1,7 @@
 """Gives the copy of a collection the definition of its source."""
 
 from velocity._core.errors import SchemaError, UniqueError
+from velocity._core.usage import unchecked
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.definitions.definition import Definition
@@ -40,6 +41,6 @@ def redefine(target: Collection, desired: Definition) -> None:
             raise
     for index, info in desired.own_indexes.items():
         if index not in present:
-            target.create_index(list(info.fields), info.unique, info.where, info.name)
+            unchecked(target.create_index, list(info.fields), info.unique, info.where, info.name)
     if desired.has_queue_rules:
         enable_rules(target, keys=False)

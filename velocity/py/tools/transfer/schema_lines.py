@@ -8,6 +8,7 @@ A native collection's line has "native_types". Without `--schemas`, it has only 
 
 from typing import Any
 
+from velocity._core.usage import unchecked
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.definitions.definition import Definition
 from velocity.py.tools.formats.errors import InputError
@@ -83,7 +84,8 @@ def create_collection(db: VelocityDB, name: str, line: dict[str, Any], shard: bo
     existing = [index.name for index in collection.indexes]
     for index in indexes:
         if index.get("name") not in existing:
-            collection.create_index(**{**index, "where": from_plain(index.get("where"), wrappers)})
+            where = from_plain(index.get("where"), wrappers)
+            unchecked(collection.create_index, **{**index, "where": where})
 
 
 def _is_index(value: Any) -> bool:

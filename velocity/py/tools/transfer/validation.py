@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from velocity._core.plurals import counted
+from velocity._core.usage import unchecked
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.writes.dry_run import validate_ops
@@ -102,7 +103,8 @@ class Validation(Destination):
             declared = {index.name for index in copy.indexes}
             for index in original.indexes:
                 if index.name not in declared:
-                    copy.create_index(list(index.fields), index.unique, index.where, index.name)
+                    arguments = list(index.fields), index.unique, index.where, index.name
+                    unchecked(copy.create_index, *arguments)
         self._originals[name] = original
 
     def collection(self, name: str) -> Collection:
