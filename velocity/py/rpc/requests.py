@@ -5,6 +5,7 @@ The converters have the names and parameters of their methods, which a TypeError
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
@@ -122,6 +123,11 @@ def find(
     return "find", (filter, sort, limit, offset, fields), options, decode
 
 
+def search(_: Collection, /, text: Any, fields: Any = None, limit: Any = None) -> _Rewritten:
+    """Not every server of this protocol takes a missing limit, or None, to mean all hits."""
+    return "search", (text, fields, sys.maxsize if limit is None else limit), {}, None
+
+
 def method_arguments(name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Arguments:
     """Undo the conversion for the fast path, whose `update` takes the time to live by position."""
     if name != "update":
@@ -165,7 +171,7 @@ def compare_and_swap(
 
 
 _REWRITTEN: dict[str, Callable[..., _Rewritten]] = {
-    each.__name__: each for each in (add, find, get, pop)
+    each.__name__: each for each in (add, find, get, pop, search)
 }
 _CONVERTED: dict[str, Callable[..., FastRequest | None]] = {
     "update": update,
