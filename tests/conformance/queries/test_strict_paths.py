@@ -55,6 +55,12 @@ def test_a_collection(db):
     assert users["a"].version == 1
 
 
+def test_an_export(db, tmp_path):
+    with rejected():
+        db["c"].export_file(tmp_path / "c.csv", filter=OTHERS)
+    assert not (tmp_path / "c.csv").exists()
+
+
 @pytest.mark.needs("queries_in_transactions")
 def test_a_transaction_and_a_batch(db):
     with rejected():

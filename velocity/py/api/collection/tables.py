@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Unpack
 
 from velocity._core.engine import ColumnsBase, Scan, check_write
 from velocity._core.limits import checked
+from velocity.py.api.checks.usage import check_paths
 from velocity.py.api.collection.definition import Filter
 from velocity.py.api.collection.queries import CollectionQueries
 from velocity.py.api.methods import Timeout, intercepted
@@ -188,6 +189,7 @@ class CollectionTables(CollectionQueries):
             SchemaError: An argument is invalid, the file cannot be created, or the documents
                 exceed a limit of the format.
         """
+        check_paths(self, {"filter": filter})  # the export reads through other handles
         export = load(EXPORT_FILE)
         return int(export(self, path, format, filter, id_field, schemas))
 
