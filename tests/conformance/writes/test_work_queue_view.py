@@ -229,3 +229,8 @@ def test_an_invalid_stage_is_reported_with_its_own_number(queue, model, method):
         with pytest.raises(velocity.QueryError) as raised:
             list(getattr(queue.jobs, method)(pipeline))
         assert str(raised.value) == str(expected.value)
+
+
+@pytest.mark.needs("explain")
+def test_a_page_without_a_filter_can_be_explained(queue):
+    assert queue.jobs.explain(offset=1, limit=2)["returned"] == 2

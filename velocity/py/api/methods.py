@@ -243,7 +243,7 @@ _TABLE = (
     _collection(
         "read_cursor", _READ, wire="_read_cursor", internal=True, bounded=True, pinned=True
     ),
-    _collection("explain", _READ, _wire_order=_PAGE[:4], **_QUERY),
+    _collection("explain", _READ, _wire_order=_PAGE[:4], _has_id_order=True, **_QUERY),
     _collection("search", _READ, metric="search", _follows_writes=True, **_QUERY),
     _collection("watch", _READ, wire="_changes", _follows_writes=True),
     # Writes by filter

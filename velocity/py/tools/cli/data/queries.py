@@ -117,12 +117,12 @@ def run_find(options: argparse.Namespace) -> int:
         collection = collection_of(db, options.collection)
         filter = filter_for(collection, filter)
         warn_of_mistakes(collection, filter, sort or ())
+        page = {"sort": sort, "limit": options.limit, "offset": options.offset}
         if options.explain:
-            print_json(collection.explain(filter, sort=sort, limit=options.limit), indent=2)
+            print_json(collection.explain(filter, **page), indent=2)
             return 0
         if options.json or not on_terminal():
             read = collection.cursor if _streams(db) else collection.find
-            page = {"sort": sort, "limit": options.limit, "offset": options.offset}
             for document in read(filter, fields=fields, **page):
                 print_json(described(document, options.meta), native_types=collection.native_types)
             return 0

@@ -102,10 +102,4 @@ def _load_update(text: str) -> Any:
     update = parse_argument(text)
     if not isinstance(update, (dict, list)):
         raise InputError(f"the update must be a JSON object or array, got {json_type(update)}")
-    for name in update if isinstance(update, dict) else ():
-        if "." in name:
-            raise InputError(
-                f"{name!r:.80} would become a top-level field with a dot in its name. To change a "
-                'nested field, put it in {"$set": {...}}'
-            )
     return update
