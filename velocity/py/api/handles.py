@@ -105,6 +105,9 @@ class ProxyCollection(CollectionHandle):
     def _may_be_strict(self, value: bool) -> None:
         self._inner._may_be_strict = value
 
+    def _has_strict_schema(self) -> bool:
+        return self._inner._has_strict_schema()
+
     def __bool__(self) -> bool:
         return bool(self._around(Call(METHODS["__len__"], self._inner, (), {}, bool)))
 
