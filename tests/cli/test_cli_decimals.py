@@ -129,10 +129,10 @@ def test_a_filter_matches_decimals(db, run, filter):
     assert run(f"delete -c orders --filter {filter}") == ("1\n", "")
 
 
-def test_an_export_warns_if_its_collections_disagree(db, run):
+def test_an_export_reads_a_number_as_each_collection_needs_it(db, run):
     db.create_collection("plain").put("float", {"price": 5.1})
     out, err = run('export --filter {"price":5.10}')
-    assert '"id": "float"' in out and "only some of the collections" in err
+    assert '"id": "float"' in out and '"id": "a"' in out and err == ""
 
 
 def test_a_partial_index_compares_with_a_decimal(db, run):

@@ -53,7 +53,12 @@ def export_file(
     try:
         with keyword_spelling():
             done = export(
-                [collection], path, format=format, filter=filter, id_field=id_field, schemas=schemas
+                [collection],
+                path,
+                format=format,
+                filters=[filter],
+                id_field=id_field,
+                schemas=schemas,
             )
     except InputError as error:
         raise SchemaError(str(error)) from None
@@ -67,14 +72,14 @@ def export(
     path: str,
     *,
     format: str | None,
-    filter: Mapping[str, Any],
+    filters: Sequence[Mapping[str, Any]],
     id_field: str | None,
     schemas: bool,
     progress: Callable[[str, int | None], Progress] = NoProgress,
 ) -> Exported:
     """Write one state of the collections to a file, or to "-" for standard output.
 
-    Raises InputError.
+    `filters` has one filter for each collection. Raises InputError.
     """
     if not format and not format_of(path) and extension_of(path):
         raise InputError(
@@ -85,12 +90,13 @@ def export(
     format = format or format_of(path) or "json"
     with one_state(collections) as state:
         selections = [
-            _selection(state[each.name], format, filter, id_field) for each in collections
+            _selection(state[each.name], format, filter, id_field)
+            for each, filter in zip(collections, filters, strict=True)
         ]
         check_replaceable(path, format, selections)
         if id_field is None and format in _WITH_RECORDS:
             # Counting the matches would run the query twice, once with no position to resume from.
-            total = None if filter else sum(each._estimated_count() for each in collections)
+            total = None if any(filters) else sum(each._estimated_count() for each in collections)
             bar = progress("export", total)
             _write_records(path, selections, schemas, format == "msgpack", bar)
         elif schemas:

@@ -12,7 +12,8 @@ from functools import cache, cached_property
 from typing import Any
 
 from velocity._core.errors import QueryError
-from velocity._core.usage import advisory
+from velocity._core.usage import advisory, unchecked
+from velocity.py.api.checks.usage import checked_query
 from velocity.py.api.collection import Collection
 from velocity.py.language.arguments import ANY_ORDER
 from velocity.py.schema.field_type import FieldType
@@ -44,19 +45,6 @@ _NAMED_POSITION = re.compile(r"\.\$\[(\w+)\]")
 def filter_for(collection: Collection, filter: Any) -> Any:
     """Convert a filter, or None."""
     return unwrapped(_typed_filter(collection, filter), collection.native_types)
-
-
-def shared_filter_for(collections: Sequence[Collection], filter: Filter) -> Any:
-    """Convert one filter for several collections. Its numbers stay floats if they disagree."""
-    readings = [_typed_filter(collection, filter) for collection in collections]
-    distinct = {repr(reading) for reading in readings}
-    if len(distinct) > 1:
-        print_notice(
-            "warning: a number in the filter is taken as a float, because its field holds decimals "
-            "in only some of the collections. Select those with -c"
-        )
-    native_types = any(collection.native_types for collection in collections)
-    return unwrapped(readings[0] if len(distinct) == 1 else filter, native_types)
 
 
 def document_for(collection: Collection, id: str, fields: Mapping[str, Any]) -> Any:
@@ -116,7 +104,8 @@ class _Fields:
         is_written: bool = False,
         arrays: Mapping[str, str] | None = None,
     ) -> None:
-        self._collection, self._selected, self._is_written = collection, selected, is_written
+        self._collection, self._is_written = collection, is_written
+        self._selected = checked_query(collection, selected)
         self._arrays = arrays or {}
         self._is_decimal = cache(self._decide)
         self._checked: set[str] = set()  # the paths for `_warn_of_float`
@@ -220,8 +209,9 @@ class _Fields:
             )
 
     def _exists(self, *filters: Filter) -> bool:
+        """Its operands need not be of the field's type, and a check of that could scan."""
         try:
-            return self._collection.find_one({"$and": filters}) is not None
+            return unchecked(self._collection.find_one, {"$and": filters}) is not None
         except QueryError:  # the name of a stored field need not be a valid path
             return False
 

@@ -10,7 +10,7 @@ from velocity.py.language.id_field import ID
 from velocity.py.tools.cli.common.arguments import one_of
 from velocity.py.tools.cli.common.console import Progress, print_notice
 from velocity.py.tools.cli.common.database import collection_of, open_database
-from velocity.py.tools.cli.common.decimals import shared_filter_for
+from velocity.py.tools.cli.common.decimals import filter_for
 from velocity.py.tools.cli.common.literals import parse_object
 from velocity.py.tools.cli.common.options import add_collection, add_command, add_database
 from velocity.py.tools.cli.common.skipping import SkipReport, add_skip_entry
@@ -98,7 +98,7 @@ def run(options: argparse.Namespace) -> int:
             collections,
             options.output,
             format=options.format,
-            filter=shared_filter_for(collections, filter),
+            filters=[filter_for(each, filter) for each in collections],
             id_field=options.id_field,
             schemas=options.schemas,
             progress=Progress,
