@@ -50,15 +50,25 @@ def test_a_table_keeps_the_scale(run, monkeypatch):
 @pytest.mark.parametrize(
     ("filter", "example"),
     [
-        ({"net": {"$numberDouble": "19.9"}}, ORDER["net"]),
         ({"net": {"$in": ["19.90"]}}, ORDER["net"]),
         ({"day": {"$gte": "2026-01-01"}}, ORDER["day"]),
-        ({"lines": {"$elemMatch": {"at": {"$gt": {"$date": 0}}}}}, ORDER["lines"][0]["at"]),
     ],
 )
 def test_an_operand_of_another_type_warns(run, filter, example):
     out, err = run("count", "orders", json.dumps(filter))
     assert out == "0\n" and json.dumps(example) in err and err.count("\n") == 1
+
+
+@pytest.mark.parametrize(
+    ("filter", "problem"),
+    [
+        ({"net": {"$numberDouble": "19.9"}}, "must be a Decimal"),
+        ({"lines": {"$elemMatch": {"at": {"$gt": {"$date": 0}}}}}, "without a time zone"),
+    ],
+)
+def test_an_operand_that_cannot_match_is_rejected(run, filter, problem):
+    out, err = run("count", "orders", json.dumps(filter), code=2)
+    assert out == "" and problem in err and err.count("\n") == 1
 
 
 def test_exact_numbers_and_names_of_types_do_not_warn(run):

@@ -16,6 +16,7 @@ from uuid import UUID
 import pytest
 
 import velocity
+from velocity._core.usage import unchecked
 from velocity.py.tools.cli import main
 
 bson = pytest.importorskip("bson")
@@ -838,7 +839,7 @@ def test_export_id_field_may_exist_in_some_documents(own, format, copied):
 @pytest.mark.parametrize("name", ["email", "_id"])
 def test_export_rejects_an_id_field_with_another_value(name, format, tmp_path, capsys):
     with velocity.open(tmp_path / "one") as db:
-        db.create_collection("c").put_many([("a", {name: "a"}), ("b", {name: "c"})])
+        unchecked(db.create_collection("c").put_many, [("a", {name: "a"}), ("b", {name: "c"})])
     file = str(tmp_path / "file")
     assert (
         main(

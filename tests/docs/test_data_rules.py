@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 import velocity
+from velocity._core.usage import unchecked
 
 
 @pytest.fixture
@@ -47,7 +48,9 @@ def test_an_index_sorts_after_a_condition_with_several_values(users):
 def test_the_selection_of_columns(users):
     pytest.importorskip("numpy")
     pytest.importorskip("pyarrow")
-    users.put("ann", {"_id": "hidden", "-a": 1, "notes": "", "address": {"city": "Oslo"}})
+    unchecked(
+        users.put, "ann", {"_id": "hidden", "-a": 1, "notes": "", "address": {"city": "Oslo"}}
+    )
     assert list(users.column("address.city")) == ["Oslo"]
     assert users.to_arrow(["-a"]).to_pylist() == [{"_id": "ann", "-a": 1}]
     assert users.to_arrow({"notes": 0}).column_names == ["_id", "-a", "address"]

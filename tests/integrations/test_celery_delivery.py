@@ -57,7 +57,7 @@ def send(app, *ids, **options):
     ("strategy", "expected"),
     [
         (None, "c1 a1 b1 c2 b2 c3"),
-        ("unknown", "c1 a1 b1 c2 b2 c3"),
+        ("round_robin", "c1 a1 b1 c2 b2 c3"),
         ("priority", "b1 b2 c1 c2 c3 a1"),
         ("sorted", "a1 b1 b2 c1 c2 c3"),
     ],

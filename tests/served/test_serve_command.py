@@ -217,7 +217,8 @@ def test_a_generated_token_works_with_its_printed_grant(tmp_path, capsys):
     token = first.removeprefix("token: ")
     assert token not in grant
     (tmp_path / "server.toml").write_text(grant, encoding="utf-8")
-    assert velocity.Config.from_file(tmp_path / "server.toml").access[0].collections[1] == 'ü"\\'
+    config = velocity.Config.from_file(tmp_path / "server.toml", data_dir="data")
+    assert config.access[0].collections[1] == 'ü"\\'
     arguments = "-d", "data", "--config", "server.toml", "--listen", "127.0.0.1:0"
     with serving(*arguments, cwd=tmp_path) as (_, (_, address)):
         with pytest.raises(velocity.PermissionDeniedError, match="requires a token"):

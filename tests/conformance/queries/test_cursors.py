@@ -136,6 +136,7 @@ def test_a_closed_database_is_an_error(db, jobs):
 @dataclass
 class Job:
     n: int
+    odd: int = 0
 
 
 def test_typed(db, jobs):

@@ -15,6 +15,7 @@ from support.processes.children import run_in_fork
 from support.processes.owner import Owner
 from support.waiting import DEADLINE, join, run_async
 from velocity import ConfigError, DatabaseClosedError, DatabaseLockedError, ReadOnlyError
+from velocity.py.embedded import opening
 
 pytestmark = pytest.mark.needs("directory")
 
@@ -285,7 +286,7 @@ def test_a_watch_ends_with_its_handle(persistent):
     assert two.list_collections() == ["users"]
 
 
-def test_signal_handler_cannot_open_a_directory_being_opened(tmp_path):
+def test_signal_handler_cannot_open_a_directory_being_opened(tmp_path, monkeypatch):
     """The handler cannot wait for the open that it interrupted, and that open still succeeds."""
 
     class Interrupts(logging.Handler):
@@ -297,13 +298,12 @@ def test_signal_handler_cannot_open_a_directory_being_opened(tmp_path):
             velocity.open(tmp_path, lock_timeout=60)
         met.append(number)
 
+    monkeypatch.setattr(opening, "SLOW_OPEN", 0)  # so that the open logs a warning
     met, logger, interrupts = [], logging.getLogger("velocity"), Interrupts()
     before = signal.signal(signal.SIGUSR1, opens)
     logger.addHandler(interrupts)
     try:
-        with velocity.open(
-            tmp_path, max_memory=2**60
-        ) as db:  # exceeds physical memory, so a warning is logged
+        with velocity.open(tmp_path) as db:
             db.create_collection("users").put("a", {})
     finally:
         logger.removeHandler(interrupts)
