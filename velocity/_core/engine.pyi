@@ -511,7 +511,7 @@ def needs_review(handle: Any, query: Any) -> bool:
 
 ASSIGNING_OPERATORS: frozenset[str]
 
-def doubtful_operands(filter: Any, native_types: bool) -> set[tuple[str, str]] | None:
+def doubtful_operands(handle: Any, filter: Any) -> set[tuple[str, str]] | None:
     """Return the paths and kinds of a filter's operands for py/api/checks/operand_checks.py.
 
     Raises QueryError if an operand of `_id` is not a string.

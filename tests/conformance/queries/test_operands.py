@@ -119,14 +119,14 @@ def test_an_error_requires_that_no_value_can_match(scratch):
 @pytest.mark.needs("atomic")
 def test_an_id_is_a_string(db, users):
     users.put("7", {})
-    for id in 7, 7.0, None, ["7"], {"$nin": [*"abc" * 200, 7]}, {"$not": {"$gt": 7}}:
+    for id in 7, 7.0, ["7"], {"$nin": [*"abc" * 200, 7]}, {"$not": {"$gt": 7}}:
         for filter in {"_id": id}, {"$nor": [{"_id": id}]}:
             for query in [*QUERIES, lambda c, filter: c.delete_where(filter)]:
                 with pytest.raises(QueryError, match="'_id' must be a string"):
                     query(users, filter)
     with pytest.raises(QueryError, match="'_id' must be a string"):
         db.batch([BatchOperation("delete", "users", filter={"_id": {"$ne": 7}})])
-    assert users["7"].version == 1
+    assert users["7"].version == users.count({"_id": {"$ne": None}}) == 1
     users.put("7", {"n": 7, "part": {"_id": 7}})
     assert users.count({"part": {"_id": 7}, "_id": {"$exists": True, "$regex": "7"}}) == 1
     join = {"$lookup": {"from": "users", "localField": "n", "foreignField": "_id", "as": "o"}}
@@ -148,9 +148,13 @@ def test_a_schema_converts_strings_for_times(scratch):
     assert db.run_transaction(lambda tx: tx.count("events", {"at": TEXT})) == 1
     assert db.batch([BatchOperation("delete", "events", filter={"at": {"$ne": TEXT}})]) == [0]
     assert not events.delete_where({"at": {"$ne": TEXT}})
-    for text in "2026-03", "2026/03/01", "3/1/2026":
+    for text in "2026-03", "2026/03/01", "3/1/2026", "2026", "yesterday", "":
         with pytest.raises(QueryError, match="invalid operand"):
             events.delete_where({"at": {"$ne": text}})
+    db.create_collection("others", EVENTS)
+    for query in QUERIES:
+        with pytest.raises(QueryError, match="invalid operand"):
+            query(db["others"], {"at": {"$nin": ["yesterday"]}})
 
 
 @pytest.mark.needs("atomic", "queries_in_transactions")

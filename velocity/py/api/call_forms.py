@@ -14,7 +14,7 @@ from velocity._core.engine import check_write, checked_pair, without_unset
 from velocity._core.errors import DuplicateKeyError, NotFoundError
 from velocity._core.limits import within
 from velocity.py.api.checks.arguments import CHECKS
-from velocity.py.api.checks.usage import check_paths_of_call, checked_call
+from velocity.py.api.checks.usage import WITH_PATHS, check_paths_of_call, checked_call
 from velocity.py.api.methods import Access, Target, method_names
 from velocity.py.language.id_field import ID
 from velocity.py.runtime.deferred import Deferred
@@ -28,7 +28,7 @@ else:
 
 _TAKE_PAIRS = method_names(by_id="many", access=Access.WRITE, removes=False)
 _DEFINITIONS = method_names(target=Target.COLLECTION, changes_catalog=True)
-_UPDATES = {"update": "fields", "update_where": "fields", "find_one_and_update": "update"}
+_UPDATES = method_names(_takes_update=True)
 
 
 def is_plain(name: str, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> bool:
@@ -63,7 +63,7 @@ def takes_pairs[**P, T](method: Callable[P, T]) -> Callable[P, T]:
 def accepts_patch[**P, T](method: Callable[P, T]) -> Callable[P, T]:
     """Reduce an update that is a pydantic instance to the fields that were set in it."""
     run: Callable[..., T] = method
-    keyword = _UPDATES[method.__name__]
+    keyword = WITH_PATHS[method.__name__][1]
 
     @wraps(method)
     def call(*args: Any, **kwargs: Any) -> T:

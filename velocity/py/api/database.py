@@ -399,7 +399,7 @@ class VelocityDB:
     def _look_up(self, name: str) -> Collection:
         handle = self._backend.collection(name)
         with advisory():
-            handle._may_be_strict = handle._has_strict_schema()
+            handle._note_schema(handle._known_schema())
         return self._traced(handle)
 
     def _traced(self, handle: Collection) -> Collection:

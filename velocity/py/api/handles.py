@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Set
 from functools import partial
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
@@ -22,6 +22,7 @@ from velocity.py.runtime.threads import native_lock
 
 if TYPE_CHECKING:
     from velocity.py.api.queue.state import QueueState
+    from velocity.py.schema.definition import Schema
 
 
 class CollectionHandle(Collection):
@@ -105,8 +106,16 @@ class ProxyCollection(CollectionHandle):
     def _may_be_strict(self, value: bool) -> None:
         self._inner._may_be_strict = value
 
-    def _has_strict_schema(self) -> bool:
-        return self._inner._has_strict_schema()
+    def _known_schema(self) -> Schema | None:
+        return self._inner._known_schema()
+
+    @property
+    def _converting(self) -> Set[str]:  # type: ignore[override]
+        return self._inner._converting
+
+    @_converting.setter
+    def _converting(self, names: Set[str]) -> None:
+        self._inner._converting = names
 
     def __bool__(self) -> bool:
         return bool(self._around(Call(METHODS["__len__"], self._inner, (), {}, bool)))

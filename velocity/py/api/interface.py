@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from velocity.py.api.reads.aggregation import PipelineInput, PushedDown
     from velocity.py.language.aggregate.registry import Stage
     from velocity.py.records.search_hit import SearchHit
+    from velocity.py.schema.definition import Schema
 
 SearchFields = str | Iterable[str] | Mapping[str, float] | None
 
@@ -41,6 +42,7 @@ class Handle(PymongoRemedies, ABC):
     _bindings: dict[str, Any]  # those of the database, if it has returned this handle
     _sampler: Sampler  # set on first use
     _may_be_strict = False  # whether its calls need the checks of checks/strict.py
+    _converting: Set[str] = frozenset()  # the fields for which the schema converts strings
 
     @property
     @abstractmethod
@@ -108,10 +110,15 @@ class Handle(PymongoRemedies, ABC):
 
         return revalidate(ops)
 
-    def _has_strict_schema(self) -> bool:
-        """Return the first value of `_may_be_strict`, when the database looks the handle up."""
-        schema = self._backend.schema(cast("Collection", self))
-        return schema is not None and schema.strict
+    def _known_schema(self) -> Schema | None:
+        """Return the schema of a handle that was just looked up, if possible without a request."""
+        return self._backend.schema(cast("Collection", self))
+
+    def _note_schema(self, schema: Schema | None) -> None:
+        """Record which checks the schema requires of each query."""
+        self._may_be_strict = schema is not None and schema.strict
+        fields = {} if schema is None else schema.fields
+        self._converting = {name for name, each in fields.items() if each.type._converts_text}
 
     def _check_writable(self) -> None:
         """Raise if this handle reads a snapshot, before a write that bypasses its methods."""

@@ -111,6 +111,7 @@ class Method:
     _has_id_order: bool = False  # its result is in id order unless it has a filter or a sort
     _follows_writes: bool = False  # it reads the changes, so a snapshot does not have it
     _merges: bool = False  # it may change some fields of a document, and so store all again
+    _takes_update: bool = False  # its second argument is an update
     _is_prepared: bool = False  # a cluster does its work in steps, ahead of its entry
     _ends_handles: bool = False  # earlier handles of the collection stop working
     _wire_order: tuple[str, ...] = ()  # of its arguments, if the wire has more by position than it
@@ -197,7 +198,7 @@ _TABLE = (
     _collection("put", _WRITE, metric="put", **_ONE_ID),
     _collection("put_many", _WRITE, **_BULK),
     _collection("replace", _WRITE, metric="put", **_ONE_ID),
-    _collection("update", _WRITE, metric="update", _merges=True, **_ONE_ID),
+    _collection("update", _WRITE, metric="update", _merges=True, _takes_update=True, **_ONE_ID),
     _collection("delete", _WRITE, removes=True, metric="delete", **_ONE_ID),
     _collection("delete_many", _WRITE, removes=True, **_BULK),
     _collection(
@@ -252,6 +253,7 @@ _TABLE = (
         _WRITE,
         bounded=True,
         metric="find_one_and_update",
+        _takes_update=True,
         _wire_order=("filter", "update", "sort", "upsert", "return_new"),
         **_CLAIM,
     ),
@@ -264,7 +266,7 @@ _TABLE = (
         _wire_order=_PAGE[:2],
         **_CLAIM,
     ),
-    _collection("update_where", _WRITE, metric="update", **_QUERY),
+    _collection("update_where", _WRITE, metric="update", _takes_update=True, **_QUERY),
     _collection("delete_where", _WRITE, removes=True, metric="delete", **_QUERY),
     _collection("backfill", _WRITE, wire="_backfill", internal=True),
     # Columns

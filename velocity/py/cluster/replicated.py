@@ -156,8 +156,8 @@ class ReplicatedCollection(RpcCollection):
         except NotFoundError:
             return True
 
-    def _has_strict_schema(self) -> bool:
-        return self._node.replica.reading(lambda _: self._in_replica()._has_strict_schema())
+    def _known_schema(self) -> Schema | None:
+        return self._node.replica.reading(lambda _: self._in_replica()._known_schema())
 
     def _transaction_scope(self) -> str:
         return "replicated"

@@ -12,6 +12,7 @@ from velocity._core.engine import detect_fork, make_documents
 from velocity._core.errors import ConflictError
 from velocity.py.api.backend import Op
 from velocity.py.api.handles import CollectionHandle
+from velocity.py.embedded.evolve import stored_schema
 from velocity.py.embedded.metadata import has_native_types
 from velocity.py.external import reads, writes
 from velocity.py.external.pending import is_entry_of, metadata_of, migrations_of
@@ -23,6 +24,7 @@ from velocity.py.runtime.threads import released_on_fork
 if TYPE_CHECKING:
     from velocity.py.api.queue.store import JobStore
     from velocity.py.external.backend import StorageBackend
+    from velocity.py.schema.definition import Schema
 
 
 class StorageCollection(CollectionHandle):
@@ -62,8 +64,8 @@ class StorageCollection(CollectionHandle):
         entry = self._backend.catalog_entry(self.name)
         return entry is None or not is_entry_of(entry, self)
 
-    def _has_strict_schema(self) -> bool:
-        return bool((metadata_of(self._entry).get("schema") or {}).get("strict"))
+    def _known_schema(self) -> Schema | None:
+        return stored_schema(metadata_of(self._entry))
 
     def _count(self, filter: Mapping[str, Any]) -> int:
         return reads.count(self._backend, self, filter)

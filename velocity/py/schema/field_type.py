@@ -40,6 +40,10 @@ class FieldType(str, Enum):  # noqa: UP042 (StrEnum would change `str`)
     def __str__(self) -> str:
         return self.name
 
+    @property
+    def _converts_text(self) -> bool:
+        return self in (FieldType.TIME, FieldType.DATE, FieldType.NAIVE_TIME, FieldType.DECIMAL)
+
     @classmethod
     def _missing_(cls, value: object) -> FieldType | None:
         return cls.__members__.get(value.upper()) if isinstance(value, str) else None

@@ -68,6 +68,7 @@ cdef class QueryBase(QueryExecutor):
     # One entry, under the key None: (index version, the indexes that plans may use).
     cdef readonly dict _usable
     cdef readonly set _passed  # of its Sampler; see operands.pxi
+    cdef set _text_fields      # `_converting`
     cdef uint64_t _page_memory  # that of the workspace, or 0 until a page needs it
 
     def __cinit__(self, engine, name):
@@ -75,10 +76,19 @@ cdef class QueryBase(QueryExecutor):
         cdef QueryBase live = <QueryBase>self._live
         if live is None:
             self._shapes, self._selections, self._usable = {}, {}, {}
-            self._passed = set()
+            self._passed, self._text_fields = set(), set()
         else:
             self._shapes, self._selections = live._shapes, live._selections
-            self._passed = live._passed
+            self._passed, self._text_fields = live._passed, live._text_fields
+
+    @property
+    def _converting(self):
+        return self._text_fields
+
+    @_converting.setter
+    def _converting(self, names):
+        self._text_fields.update(names)
+        self._text_fields.intersection_update(names)
 
     @property
     def _may_be_strict(self):
@@ -97,6 +107,7 @@ cdef class QueryBase(QueryExecutor):
         of.collection = self
         cdef QueryBase handle = kind.__new__(kind, self._engine, of)
         handle._shapes, handle._passed = self._shapes, self._passed
+        handle._text_fields = self._text_fields
         handle._inline_default = default
         return handle
 

@@ -21,11 +21,18 @@ cdef struct operand_search:
     int left            # values that are still examined
     bint native_types
     bint in_expression  # where a schema converts nothing
+    PyObject *converting  # the set of fields that are known to convert strings; NULL if empty
 
 
-cpdef set doubtful_operands(object filter, bint native_types):
+def doubtful_operands(handle, filter):
     """Return the path and the kind of such operands, or None. Raises QueryError for an id."""
-    cdef operand_search s = operand_search(OPERANDS_MAX, native_types, False)
+    return find_operands(filter, handle._native_types, handle._converting)
+
+
+cdef set find_operands(object filter, bint native_types, object converting):
+    cdef operand_search s = operand_search(OPERANDS_MAX, native_types, False, NULL)
+    if converting:
+        s.converting = <PyObject *>converting
     if not isinstance(filter, dict):
         if filter is None or not isinstance(filter, Mapping):
             return None
@@ -43,7 +50,8 @@ cdef set add_operands(set found, object path, object value, int depth, operand_s
                 continue
             if path is None and is_id_field(<str>name):
                 check_id_operand(item, False, depth)
-            elif isinstance(item, int) or (isinstance(item, str) and not may_be_typed(item, s)):
+            elif isinstance(item, int) or (
+                    isinstance(item, str) and not may_be_typed(path or name, item, s)):
                 continue
             elif not (<str>name).startswith("$"):
                 found = add_operands(found, name if path is None else f"{path}.{name}", item,
@@ -68,7 +76,7 @@ cdef set add_operands(set found, object path, object value, int depth, operand_s
 cdef str operand_kind(str path, object value, const operand_search *s):
     cdef double scaled
     if isinstance(value, str):
-        return "text" if may_be_typed(value, s) and is_convertible(path, s) else None
+        return "text" if may_be_typed(path, value, s) and is_convertible(path, s) else None
     if not s.native_types:
         return None
     if isinstance(value, float):
@@ -84,11 +92,15 @@ cdef inline bint is_convertible(str path, const operand_search *s) except -1:
     return not s.in_expression and "." not in path
 
 
-cdef inline bint may_be_typed(object value, const operand_search *s) except -1:
-    """Whether a string starts like a date, or could be a decimal in a collection that has any."""
+cdef inline bint may_be_typed(object path, object value, const operand_search *s) except -1:
+    """Whether a field converts a string. Another process may have changed the schema, so also
+    whether the string starts like a date, or could be a decimal in a collection that has any.
+    """
     cdef str text = <str>value
     cdef Py_ssize_t i
     cdef Py_UCS4 each
+    if s.converting != NULL and path in <object>s.converting:
+        return True
     for i in range(PyUnicode_GET_LENGTH(text)):
         each = text[i]
         if 0 < i <= YEAR_DIGITS and each in u"-/":
@@ -103,7 +115,9 @@ cdef inline bint is_id_field(str name) except -1:
 
 
 cdef int check_id_operand(object value, bint takes_list, int depth) except -1:
-    """Values of other classes, such as patterns and UUIDs, can stand for strings."""
+    """Values of other classes, such as patterns and UUIDs, can stand for strings, and None for
+    the lack of an id.
+    """
     if isinstance(value, str) or depth > OPERAND_DEPTH_MAX:
         return 0
     if isinstance(value, dict) and has_operators(value):
@@ -113,11 +127,8 @@ cdef int check_id_operand(object value, bint takes_list, int depth) except -1:
     elif takes_list:  # the filter's compiler rejects anything else
         for item in value if isinstance(value, (list, tuple, set, frozenset)) else ():
             check_id_operand(item, False, depth + 1)
-    elif (value is None or PyIndex_Check(value)
-          or isinstance(value, (float, bytes, datetime, dict, list, tuple))):
+    elif PyIndex_Check(value) or isinstance(value, (float, bytes, datetime, dict, list, tuple)):
         remedy = "Use {'$in': ids}" if isinstance(value, (list, tuple)) else "Use str(id)"
-        if value is None:
-            remedy = "Omit the condition if there is no id"
         reject(QueryError(f"an operand of '_id' must be a string, got {value!r:.80}. {remedy}"))
     return 0
 
@@ -160,7 +171,7 @@ cdef object innermost_date(object expression):
 
 cdef inline object checked_operands(QueryBase c, object filter):
     """Return the filter with the operands that the schema converts. Raises QueryError."""
-    found = doubtful_operands(filter, names_native_types(c.c.names))
+    found = find_operands(filter, names_native_types(c.c.names), c._text_fields)
     if found is None or found <= c._passed or not is_checked():
         return filter
     return c._checked_query(filter)

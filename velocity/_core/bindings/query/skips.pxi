@@ -62,4 +62,5 @@ def needs_review(handle, query):
                 if isinstance(stage, dict) and not NESTING.isdisjoint(stage):
                     return is_checked()
         query = (<dict>query[0]).get("$match")
-    return doubtful_operands(query, handle._native_types) is not None and is_checked()
+    found = find_operands(query, handle._native_types, handle._converting)
+    return found is not None and is_checked()

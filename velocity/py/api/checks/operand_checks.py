@@ -59,11 +59,6 @@ _MISMATCHES = {
     "float": _FLOAT,
     "inexact": _FLOAT,
 }
-# By the kind of an operand: the types of the fields that convert it.
-_CONVERTING = {
-    "text": (FieldType.TIME, FieldType.DATE, FieldType.NAIVE_TIME, FieldType.DECIMAL),
-    "float": (FieldType.DECIMAL,),
-}
 _COMPARISONS = frozenset(
     {"$eq", "$ne", "$gt", "$gte", "$lt", "$lte", "$in", "$nin", "$all", "$not"}
 )
@@ -89,9 +84,10 @@ def checked_operands(
 
 
 def _examine(collection: Collection, path: str, kind: str) -> Finding:
-    if kind in _CONVERTING and (schema := collection.schema) and path in schema:
-        if schema[path].type in _CONVERTING[kind]:
-            return schema[path]
+    if kind in ("text", "float") and (schema := collection.schema) and path in schema:
+        field = schema[path]
+        if field.type._converts_text if kind == "text" else field.type is FieldType.DECIMAL:
+            return field
     if kind not in _MISMATCHES:
         return None
     if not (values := sampled_values(collection, path)):

@@ -54,7 +54,7 @@ def check_paths_of_call(
     """Like `check_paths`, for a call of one of WITH_PATHS."""
     if handle._may_be_strict:
         arguments = dict(zip(WITH_PATHS[name], args), **kwargs)
-        if name in ("update", "update_where"):
+        if WITH_PATHS[name][1:] == ("fields",):  # in that position, it is no projection
             arguments["update"] = arguments.pop("fields", None)
         strict.check_paths(handle, arguments, may_wait)
 
@@ -72,7 +72,7 @@ def checked_query(handle: Any, query: Any, may_wait: bool = True) -> Any:
         handle, may_wait = ordinary, False
     if isinstance(query, (list, tuple)):
         return _checked_pipeline(handle, query, may_wait)
-    operands = doubtful_operands(query, handle._native_types) or set()
+    operands = doubtful_operands(handle, query) or set()
     return operand_checks.checked_operands(handle, query, operands, may_wait)
 
 
@@ -109,7 +109,7 @@ def checked_operations(db: Any, operations: Any, may_wait: bool = True) -> Any:
         name = operation.collection
         last = db._handles.get(name) if isinstance(name, str) else None
         if last is not None and not last._may_be_strict:
-            if doubtful_operands(operation.filter, True) is None:
+            if doubtful_operands(last, operation.filter) is None:
                 return operation
         if not may_wait:  # for the lookup
             raise WouldBlock
@@ -145,7 +145,7 @@ def checks_arguments[**P, T](function: Callable[P, T]) -> Callable[P, T]:
             # The call itself begins with these steps, so their errors are its own.
             args[0]._check_active()
             check_paths_of_call(handle := args[0]._handle(args[1]), name, args[2:], kwargs)
-            if doubtful_operands(query_of(name, args[2:], kwargs), True):
+            if doubtful_operands(handle, query_of(name, args[2:], kwargs)):
                 args = *args[:2], *checked_call(handle, name, args[2:], kwargs)
         return run(*args, **kwargs)
 
@@ -163,6 +163,8 @@ def changes_schema[**P](method: Callable[P, None]) -> Callable[P, None]:
         finally:
             sampling.sampler_of(handle).forget()
             handle._may_be_strict = True
+            with advisory():
+                handle._note_schema(handle.schema)
 
     wrapper: Callable[..., None] = call
     return wrapper

@@ -52,6 +52,8 @@ class Snapshot:
             live = self._db._handles.get(name)
             if live is None or live._may_be_strict:
                 handle._may_be_strict = True
+            if live is not None:
+                handle._converting = frozenset(live._converting)
         return handle
 
     def __contains__(self, name: object) -> bool:

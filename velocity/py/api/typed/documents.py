@@ -231,7 +231,7 @@ class TypedDocuments[T](PymongoRemedies):
             check_paths(self._collection, {"filter": stored}, self._may_wait)
         if type(stored) is dict and not self._settled.issuperset(stored):
             self._check_paths(paths.of_filter(stored))
-        if doubtful_operands(stored, self._native_types) is None:  # saves a call
+        if doubtful_operands(self._collection, stored) is None:  # saves a call
             return stored
         return checked_query(self._collection, stored, self._may_wait)
 
