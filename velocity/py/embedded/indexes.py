@@ -32,7 +32,6 @@ from velocity.py.api.writes.attempts import Attempts
 from velocity.py.embedded.metadata import Metadata, change_metadata, pack, read_metadata, unpack
 from velocity.py.runtime.threads import native_lock
 from velocity.py.runtime.uninterrupted import stoppable, uninterrupted
-from velocity.py.values.equality import values_equal
 
 if TYPE_CHECKING:
     from velocity.py.records.index_info import IndexDefinition, IndexInfo
@@ -88,6 +87,8 @@ def _create(collection: CollectionBase, definition: Metadata) -> None:
     name, where = definition["name"], definition["where"]
     if not create_index(collection, name, definition["fields"], definition["unique"], where):
         stored = _definition(collection, name)
+        from velocity.py.values.equality import values_equal  # not on every start
+
         if values_equal(stored, unpack(pack(definition))):  # compare the stored forms
             return
         raise SchemaError(
