@@ -237,6 +237,12 @@ def test_exempt_calls(db):
     assert len(users) == 5
 
 
+def test_a_read_may_fill_a_temporary_collection(db):
+    pytest.importorskip("pyarrow")
+    with db.transaction():
+        assert db["users"].to_arrow({"m": {"$add": ["$n", 1]}})["m"].to_pylist() == [1]
+
+
 @in_this_thread
 def test_definitions_can_change(db):
     def change(_):  # the main thread would pass the changes on to another

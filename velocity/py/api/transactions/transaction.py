@@ -156,10 +156,13 @@ class Transaction:
                 transactional.report_failure(self._completed, error)
 
     def _check_bypass(self, target: Any) -> None:
-        """Reject a write to a collection or a database, made inside this transaction's block."""
+        """Reject a write to a collection or a database, made inside this transaction's block.
+
+        The target may also be a bare collection of the core, which the library uses internally.
+        """
         if target is self._db:
             write = "a batch or another transaction"
-        elif self._db._entries.owns(target):
+        elif isinstance(target, Collection) and self._db._entries.owns(target):
             from velocity.py.api.queue.catalog import LOCKS
 
             if target.name == LOCKS:
