@@ -1,6 +1,5 @@
 """Sorting of documents, or of objects in a list, by the values at paths."""
 
-import heapq
 import sys
 from collections.abc import Callable, Iterable
 from itertools import chain, islice, repeat
@@ -70,7 +69,9 @@ def sorted_first[T](items: Iterable[T], key: Callable[[T], bytes], limit: int | 
         rest = iter(items)
         items = chain(held(islice(rest, limit and min(limit, sys.maxsize))), rest)
     if limit is not None and limit < BLOCK:
-        return heapq.nsmallest(limit, items, key=key_of)
+        from heapq import nsmallest  # most pipelines do not get here
+
+        return nsmallest(limit, items, key=key_of)
     return in_order(items, key_of) if limit is None else _first(items, key_of, limit)
 
 
