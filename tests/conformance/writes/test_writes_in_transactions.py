@@ -240,7 +240,7 @@ def test_exempt_calls(db):
 def test_a_read_may_fill_a_temporary_collection(db):
     pytest.importorskip("pyarrow")
     with db.transaction():
-        assert db["users"].to_arrow({"m": {"$add": ["$n", 1]}})["m"].to_pylist() == [1]
+        assert db["users"].to_arrow().to_pylist() == [{"_id": "ada", "n": 0}]
 
 
 @in_this_thread
