@@ -8,9 +8,9 @@ from velocity._core.foreign import Default, plain
 
 
 class AnyTies(tuple[tuple[str, int], ...]):
-    """The sort of a claim, which does not end with the id.
+    """A sort that does not end with the id, for claims and the library's own reads.
 
-    An index does not have its equal keys in id order, so each claim would read all of them.
+    An index does not have its equal keys in id order, so each call would read all of them.
 
     Attributes:
         given: The caller's form of the sort, by which plans are cached.

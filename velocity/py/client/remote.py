@@ -45,6 +45,7 @@ from velocity.py.rpc.snapshot_backend import token_of
 from velocity.py.wire.addresses import Address, address_of
 from velocity.py.wire.arguments import shielded_call
 from velocity.py.wire.frames import CALL, MESSAGE_MAX
+from velocity.py.wire.sorts import FINDS, convert_sort, sent_sort
 from velocity.py.wire.values import encoded
 
 if TYPE_CHECKING:
@@ -154,6 +155,9 @@ class RemoteBackend(RpcBackend):
     ) -> bytes:
         """The payload of a CALL frame."""
         call: dict[str, Any] = {"method": method.wire}
+        if method.name in FINDS:
+            args, kwargs = list(args), dict(kwargs)
+            convert_sort(sent_sort, args, kwargs)
         if method.name == "commit":  # the core then returns an unmet condition as the result
             call["unmet"] = True
         if collection is not None:

@@ -89,6 +89,8 @@ def sort_of(sort: Any) -> Sort:
     """Normalize "-age", ["state", "-age"], [("age", -1)] or {"age": -1} to (path, ±1) pairs."""
     if sort is None:
         return ()
+    if type(sort) is AnyTies:
+        return sort
     if isinstance(sort, str):
         sort = [sort]
     elif isinstance(sort, Mapping):
@@ -106,9 +108,9 @@ def sort_of(sort: Any) -> Sort:
 
 
 def any_ties(sort: Any) -> AnyTies | None:
-    """Return the sort of a claim, as `find` accepts it."""
-    if sort is None:
-        return None
+    """Return a sort that leaves the order of ties open, as `find` accepts it."""
+    if sort is None or type(sort) is AnyTies:
+        return sort
     made = AnyTies(sort_of(sort))
     made.given = sort
     return made

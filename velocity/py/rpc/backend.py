@@ -313,11 +313,7 @@ class RpcCollection(CollectionHandle):
         return self._known_level
 
     def _first_match(self, filter: Filter, sort: Any) -> Document | None:
-        if sort is None:
-            return first_match(self, filter, sort)
-        # A message cannot have AnyTies, so `find_one` would read the whole tie.
-        found: Document | None = self._backend.call("first_match", self, filter, sort)
-        return found
+        return first_match(self, filter, sort)
 
     def _intercept(
         self,

@@ -18,6 +18,7 @@ from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.embedded.queries import log_slow_query
 from velocity.py.rpc.session import handle_of
 from velocity.py.server.limits import query_memory
+from velocity.py.wire.sorts import FINDS, received_sort
 from velocity.py.wire.values import decode_value, decoded
 
 # Decoded documents count against `query_memory` with at most this many times their stored size.
@@ -61,6 +62,8 @@ class PreparedQueries:
             handle = handle_of(self._db, *collection)
         except VelocityError:  # it was dropped, or the database was closed
             return None
+        if sort is not None and decoded(payload)["method"] in FINDS:
+            sort = received_sort(sort)
         return (handle, filter, sort, fields) if isinstance(handle, EmbeddedCollection) else None
 
 

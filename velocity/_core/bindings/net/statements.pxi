@@ -135,8 +135,8 @@ cdef class Statements:
         if fields is not None and (selection := collection._selection(fields)) is None:
             return
         try:
-            if (query_shape_read(&shape, filter, COUNTING if call.verb == QUERY_COUNT else sort,
-                                 call.limit, query_call_writes(&call))
+            if (read_shape(&shape, filter, COUNTING if call.verb == QUERY_COUNT else sort,
+                           call.limit, query_call_writes(&call))
                     and shape.value_count == call.value_count):
                 for each in collection._shapes.get(query_shape_hash(&shape), ()):
                     if query_shape_equal(&shape, (<_Shape>each).parts):

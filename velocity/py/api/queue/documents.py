@@ -3,6 +3,8 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from velocity.py.language.arguments import any_ties
+
 # The core has these in db/job_fields.h.
 RESERVED = "_velocity/"  # begins the id of each document that is not a job
 SETTINGS = f"{RESERVED}settings"
@@ -13,6 +15,7 @@ BLOCKED = 9 * 10**18  # the `due` of a job that waits for its key
 
 TIMED = {"state": {"$in": ["delayed", "held"]}}
 ORDER = ["-priority", "due", "sequence"]
+BY_DUE = any_ties("due")
 # The fields and the filter of each index. The core finds them by name (queue/queue.c).
 INDEXES: dict[str, tuple[list[str], dict[str, Any] | None]] = {
     "queue_ready": (ORDER, {"state": "ready"}),

@@ -7,14 +7,16 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
 from velocity.py.api.queue.arguments import SECOND
-from velocity.py.api.queue.documents import DUE_FIELDS, ORDER, TIMED
+from velocity.py.api.queue.documents import BY_DUE, DUE_FIELDS, ORDER, TIMED
 from velocity.py.api.queue.info import STATES, JobInfo, info_of, promoted, rules_for
 from velocity.py.api.queue.store import JobStore
+from velocity.py.language.arguments import any_ties
 
 if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
 
 PRIORITIES_MAX = 32  # with more of them, a search by due time reads the jobs of the rest
+BY_PRIORITY = any_ties(ORDER)
 LEASES = {"state": "lease", "topic": None, "priority": None}  # an index has them by due time
 EXPIRED_FIELDS = [
     *DUE_FIELDS, "topic", "priority", "next.topic", "next.priority", "next.sequence",
@@ -55,7 +57,7 @@ def by_priority(jobs: Collection, filter: Mapping[str, Any]) -> Iterator[dict[st
     """Split a filter by descending priority. Within one, the indexes are ordered by due time."""
     rest = {name: value for name, value in filter.items() if name != "due"}
     for _ in range(PRIORITIES_MAX):
-        if (first := jobs.find_one(rest, sort=ORDER, fields=["priority"])) is None:
+        if (first := jobs.find_one(rest, sort=BY_PRIORITY, fields=["priority"])) is None:
             return
         yield {**filter, "priority": first["priority"]}
         rest["priority"] = {"$lt": first["priority"]}
@@ -97,5 +99,5 @@ def oldest_age(store: JobStore, topic: Mapping[str, str]) -> float:
     due = {"state": "delayed", **topic, "due": {"$lte": now}}
     ready = by_priority(jobs, {"state": "ready", **topic})
     for filter in (*(by_priority(jobs, due) if topic else [due]), *ready):
-        times += [job["due"] for job in jobs.find(filter, sort="due", limit=1, fields=["due"])]
+        times += [job["due"] for job in jobs.find(filter, sort=BY_DUE, limit=1, fields=["due"])]
     return float(now - min([now, *times])) / SECOND

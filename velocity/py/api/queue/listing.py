@@ -11,9 +11,10 @@ from typing import TYPE_CHECKING, Any
 from velocity._core.document import Document
 from velocity._core.errors import QueryError
 from velocity.py.api.queue.arguments import integer
-from velocity.py.api.queue.documents import ORDER
+from velocity.py.api.queue.documents import BY_DUE, ORDER
 from velocity.py.api.queue.info import STATES, JobInfo, Place, info_of
 from velocity.py.api.queue.inspection import by_priority, expired, is_in
+from velocity.py.language.arguments import any_ties
 
 if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
@@ -24,6 +25,7 @@ Filter = dict[str, Any]
 ALL = sys.maxsize // 2  # a limit that no queue reaches, and that can still be increased
 MERGED_MAX = 64  # topics whose ranges one query can merge in order
 WITHOUT_BODIES = ["-body", "-result", "-next.body"]
+BY_TOPIC = any_ties("topic")
 REVERSED = ["priority", "-due", "-sequence", "-_id"]
 
 
@@ -40,7 +42,7 @@ def topics_after(jobs: Collection, after: str) -> Iterator[str]:
 def _topics_in(jobs: Collection, state: str, last: str = "") -> Iterator[str]:
     while True:
         job = jobs.find_one(
-            {"state": state, "topic": {"$gt": last}}, sort="topic", fields=["topic"]
+            {"state": state, "topic": {"$gt": last}}, sort=BY_TOPIC, fields=["topic"]
         )
         if job is None or not isinstance(last := job["topic"], str):
             return
@@ -104,7 +106,7 @@ class _Reader:
         """Yield filters whose jobs an index has in the order of claims."""
         if state == "ready":  # the delayed ones first, so that a promotion hides none
             due = {"state": "delayed", "due": {"$lte": self._now}}
-            if self._jobs.find_one(due, sort="due", fields=["due"]) is not None:
+            if self._jobs.find_one(due, sort=BY_DUE, fields=["due"]) is not None:
                 yield from self._by_topics(due)
             yield {"state": "ready", **self._topic}
         elif state in ("delayed", "held"):

@@ -28,8 +28,9 @@ from velocity._core.errors import (
 )
 from velocity._core.loggers import logger
 from velocity.py.api.queue.arguments import EPOCH, SECOND, SECONDS_MIN, checked_topic, duration
-from velocity.py.api.queue.documents import RESERVED, SCHEDULE
+from velocity.py.api.queue.documents import BY_DUE, RESERVED, SCHEDULE
 from velocity.py.api.queue.info import info_of
+from velocity.py.language.arguments import any_ties
 from velocity.py.wire.values import encoded_plain
 
 if TYPE_CHECKING:
@@ -170,7 +171,7 @@ def enqueue_due(store: JobStore) -> bool:
     """
     now, has_advanced = store.time(), False
     for found in store.jobs.find(
-        {**_SCHEDULES, "due": {"$lte": now}}, sort="due", limit=STEP, fields=["due"]
+        {**_SCHEDULES, "due": {"$lte": now}}, sort=BY_DUE, limit=STEP, fields=["due"]
     ):
         store.has_schedules = True
         stored = store.jobs.get(found.id)  # one at a time, because bodies may be large
@@ -188,7 +189,9 @@ def follow_clock(store: JobStore, limit: int | None = None) -> None:
 
     With a `limit`, examine only that many, beginning with the one that is due last.
     """
-    found = store.jobs.find(_SCHEDULES, sort="-due", limit=limit, fields=_TIME_FIELDS).documents
+    found = store.jobs.find(
+        _SCHEDULES, sort=any_ties("-due"), limit=limit, fields=_TIME_FIELDS
+    ).documents
     if not found:
         return
     store.has_schedules, now = True, store.time()

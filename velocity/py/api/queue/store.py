@@ -30,7 +30,7 @@ from velocity._core.limits import check, checked, on_cancel
 from velocity.py.api.methods import METHODS
 from velocity.py.api.queue import events
 from velocity.py.api.queue.arguments import SECOND, UNSET
-from velocity.py.api.queue.documents import BLOCKED, DUE_FIELDS, ORDER, TIMED, ready_in
+from velocity.py.api.queue.documents import BLOCKED, BY_DUE, DUE_FIELDS, ORDER, TIMED, ready_in
 from velocity.py.api.queue.events import Event, events_of
 from velocity.py.api.queue.info import lease_end
 from velocity.py.api.queue.records import Claimed, ClaimRequest, Taken, Write
@@ -206,7 +206,7 @@ class JobStore:
     def _due(self, now: int) -> list[Document]:
         """Return the next jobs that are due, without their bodies."""
         due = {**TIMED, "due": {"$lte": now}}
-        return self.jobs.find(due, sort="due", limit=PROMOTIONS, fields=DUE_FIELDS).documents
+        return self.jobs.find(due, sort=BY_DUE, limit=PROMOTIONS, fields=DUE_FIELDS).documents
 
     # --- events ---
 
@@ -292,7 +292,7 @@ class JobStore:
         """Return the outcome of a wait at this moment, and the next due time."""
         if self.jobs.find_one(ready_in(topics), fields=["state"]) is not None:
             return READY, math.inf
-        first = self.jobs.find_one(TIMED, sort="due", fields=["due"])
+        first = self.jobs.find_one(TIMED, sort=BY_DUE, fields=["due"])
         due = math.inf if first is None else first["due"]
         return DUE if due <= self.time() else NOTHING, due
 

@@ -25,6 +25,7 @@ from velocity.py.colonyos.storage.store import (
     document_by_id,
 )
 from velocity.py.colonyos.storage.timers import Due
+from velocity.py.language.arguments import any_ties
 
 _UNUSED_INDEX = "retention"  # which version 0.2.0 created
 _REMEMBERED_MAX = 4096  # graphs or processes in one sweep
@@ -163,7 +164,7 @@ def _groups(
     order = order or list(index_order(collection.name, filter))
     name, above = order[0], {"$gte": ""}
     while found := collection.find(
-        {**filter, name: above}, sort=order, limit=1, fields=[name]
+        {**filter, name: above}, sort=any_ties(order), limit=1, fields=[name]
     ).documents:
         yield {**filter, name: found[0][name]}
         above = {"$gt": found[0][name]}

@@ -27,6 +27,7 @@ from velocity.py.colonyos.types.automation import GeneratorArg
 from velocity.py.colonyos.types.graph import ProcessGraph
 from velocity.py.colonyos.types.spec import FunctionSpec, WorkflowSpec
 from velocity.py.colonyos.workflows.submission import inputs_max, new_workflow
+from velocity.py.language.arguments import any_ties
 
 IDLE_MAX = 60  # seconds for which unchanged change counts are trusted
 ARGS_MAX = 15 << 20  # bytes of JSON in one workflow, so that its roots fit in a document
@@ -61,7 +62,9 @@ class GeneratorRuns(Store):
             packed = GeneratorArg.create(generator_id, found["colonyname"], arg)
             fields = arg_fields(data, packed)
             # The numbers of different nodes are not ordered, but the queue must be.
-            last = data.generatorargs.find_one({"generatorid": generator_id}, sort="-sequence")
+            last = data.generatorargs.find_one(
+                {"generatorid": generator_id}, sort=any_ties("-sequence")
+            )
             if last is not None:
                 fields["sequence"] = max(fields["sequence"], last["sequence"] + 1)
             step.insert("generatorargs", packed.id, fields)

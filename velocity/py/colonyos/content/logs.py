@@ -29,6 +29,7 @@ from velocity.py.colonyos.storage.store import (
 )
 from velocity.py.colonyos.storage.timers import in_insertion_order
 from velocity.py.colonyos.types.content import Log
+from velocity.py.language.arguments import any_ties
 
 _ASCENDING, _DESCENDING = ["timestamp", "sequence"], ["-timestamp", "-sequence"]
 
@@ -233,7 +234,7 @@ def _lines(data: Data, wanted: dict[str, Any], limit: int, since: int | None = N
 
 def _latest(data: Data, wanted: dict[str, Any], limit: int) -> list[Log]:
     check_texts(**wanted)
-    found = data.logs.find(wanted, sort=_DESCENDING, limit=checked_count(limit, "limit"))
+    found = data.logs.find(wanted, sort=any_ties(_DESCENDING), limit=checked_count(limit, "limit"))
     return [_log(each) for each in reversed(found.documents)]
 
 

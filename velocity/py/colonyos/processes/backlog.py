@@ -26,6 +26,7 @@ from velocity.py.colonyos.processes.held import not_held
 from velocity.py.colonyos.storage.collections import CLAIMABLE
 from velocity.py.colonyos.storage.holds import Hold
 from velocity.py.colonyos.storage.store import Data
+from velocity.py.language.arguments import any_ties
 from velocity.py.runtime.threads import released_on_fork
 
 PAGE = 2048  # processes that are read at once
@@ -102,7 +103,9 @@ class Backlog:
         before_commit_wait()
         order = {"$gt": self._horizon}
         waiting: dict[str, Any] = {**self._queue, "state": WAITING, "order": order}
-        last = self._processes.find(waiting, sort="order", limit=1, offset=PAGE - 1).documents
+        last = self._processes.find(
+            waiting, sort=any_ties("order"), limit=1, offset=PAGE - 1
+        ).documents
         horizon = last[0]["order"] if last else inf
         page = {**waiting, **CLAIMABLE, "order": {**order, "$lte": horizon}}
         found = self._processes.find(page, sort="order", fields=_FIELDS).documents

@@ -21,6 +21,7 @@ from velocity.py.colonyos.storage.store import (
     now,
 )
 from velocity.py.colonyos.types.process import Process
+from velocity.py.language.arguments import any_ties
 
 ALL_WAITING_MAX = 1_000  # of find_all_waiting_processes
 FIRST, LAST = ["order", "sequence"], ["-order", "-sequence"]
@@ -248,10 +249,10 @@ def _merged(
     type). There are few such values, so each is queried and the results are merged.
     """
     if not group_by:
-        return data.processes.find(filter, sort=order, limit=limit).documents
+        return data.processes.find(filter, sort=any_ties(order), limit=limit).documents
     field, found, remaining = group_by[0], [], filter
     while True:
-        next = data.processes.find_one(remaining, sort=field)
+        next = data.processes.find_one(remaining, sort=any_ties(field))
         if next is None:
             break
         value = next[field]

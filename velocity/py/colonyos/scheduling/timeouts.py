@@ -29,6 +29,7 @@ from velocity.py.colonyos.storage.store import now as time_now
 from velocity.py.colonyos.storage.timers import Due, handle_each
 from velocity.py.colonyos.types.process import Process
 from velocity.py.colonyos.workflows.workflows import Workflows
+from velocity.py.language.arguments import any_ties
 
 EXECUTION = "Maximum execution time limit exceeded"
 WAITING_TIME = "Maximum waiting time limit exceeded"
@@ -89,7 +90,7 @@ def _oldest_of_each_time(data: Data) -> Iterator[tuple[int, datetime]]:
     for _ in range(TIMES_ASKED):
         # The index scan starts at the first bound in the filter, so the higher one comes first.
         more = {"$and": [{"maxexectime": {"$gt": longest}}], **RUNS_FOR_A_TIME}
-        oldest = data.processes.find_one(more, sort=["maxexectime", "starttime"])
+        oldest = data.processes.find_one(more, sort=any_ties(["maxexectime", "starttime"]))
         if oldest is None:
             return
         longest = oldest["maxexectime"]

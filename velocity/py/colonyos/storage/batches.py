@@ -8,6 +8,7 @@ from typing import Any
 from velocity._core.document import Document
 from velocity.py.api.collection import Collection
 from velocity.py.colonyos.storage.collections import LAYOUTS
+from velocity.py.language.arguments import any_ties
 
 BATCH = 256  # documents
 BATCH_BYTES = 1 << 20  # of the documents that one transaction rewrites
@@ -29,7 +30,8 @@ def pages(
     ranges = [(filter, 0)]  # a stack of filters, each with the number of keys that it fixes
     while ranges:
         where, fixed = ranges.pop()
-        found = collection.find(where, sort=list(keys[fixed:]), limit=size, fields=projection)
+        order = any_ties(list(keys[fixed:]))
+        found = collection.find(where, sort=order, limit=size, fields=projection)
         if found.has_more:
             last = {name: _key(found.documents[-1], name) for name in keys}
             for at, name in enumerate(keys[fixed:], fixed):

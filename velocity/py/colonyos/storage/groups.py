@@ -9,6 +9,7 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity.py.api.collection import Collection
+from velocity.py.language.arguments import any_ties
 
 PAGE = 200  # documents, so that small groups do not need a query each
 
@@ -34,7 +35,7 @@ def last_of_groups(
         if len(page) == PAGE:
             last = page[-1][field]
             del found[last]
-            if highest := collection.find_one({**wanted, field: last}, sort=f"-{order}"):
+            if highest := collection.find_one({**wanted, field: last}, sort=any_ties(f"-{order}")):
                 found[last] = highest
     return found
 
@@ -49,7 +50,7 @@ def _pages(
     field, remaining = sort[0], wanted
     end = {key: value for key, value in wanted.get(field, {}).items() if key != "$gte"}
     while True:
-        page = collection.find(remaining, sort=sort, limit=PAGE).documents
+        page = collection.find(remaining, sort=any_ties(sort), limit=PAGE).documents
         yield page
         if len(page) < PAGE:
             return

@@ -39,6 +39,7 @@ from velocity.py.colonyos.storage.store import (
     now,
 )
 from velocity.py.colonyos.types.graph import ProcessGraph
+from velocity.py.language.arguments import any_ties
 
 NEWEST_FIRST = ["-submissiontime", "-sequence"]
 
@@ -262,7 +263,8 @@ def _graphs(data: Data, colony_name: str, state: int, count: int) -> list[Proces
         return []
     wanted = {"state": state, "colonyname": colony_name}
     return [
-        graph_of(each) for each in data.processgraphs.find(wanted, sort=NEWEST_FIRST, limit=most)
+        graph_of(each)
+        for each in data.processgraphs.find(wanted, sort=any_ties(NEWEST_FIRST), limit=most)
     ]
 
 

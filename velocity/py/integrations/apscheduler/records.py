@@ -20,6 +20,7 @@ import velocity
 from velocity.py.integrations.apscheduler.framework import restore_job
 from velocity.py.integrations.apscheduler.times import keeps_next_run
 from velocity.py.integrations.levels import strong_collection
+from velocity.py.language.arguments import any_ties
 
 
 def seconds(moment: datetime | None) -> float | None:
@@ -133,5 +134,7 @@ class JobRecords:
         return self.jobs.find(self._usable({"$lte": now.timestamp()}), sort=["next", "_id"])
 
     def next_time(self) -> float | None:
-        first = self.jobs.find_one(self._usable({"$gt": -1e18}), sort="next", fields=["next"])
+        first = self.jobs.find_one(
+            self._usable({"$gt": -1e18}), sort=any_ties("next"), fields=["next"]
+        )
         return None if first is None else float(first["next"])

@@ -19,6 +19,7 @@ from velocity._core.loggers import child_logger
 from velocity.py.integrations.celery.framework import worker_state
 from velocity.py.integrations.celery.messages import Message, sent_at
 from velocity.py.integrations.celery.storage import REVOCATIONS, collection
+from velocity.py.language.arguments import any_ties
 
 logger = child_logger("celery")
 
@@ -37,7 +38,9 @@ class Revocations:
         if (excess := min(documents.count() - state.REVOKES_MAX, 2 * len(keys))) > 0:
             documents.create_index("until")
             expired = {"until": {"$lt": now}}
-            oldest = [each.id for each in documents.find(expired, sort="until", limit=excess)]
+            oldest = [
+                each.id for each in documents.find(expired, sort=any_ties("until"), limit=excess)
+            ]
             documents.delete_where({"_id": {"$in": oldest}, **expired})
 
     def apply(self, messages: Iterable[tuple[velocity.Job, Any]]) -> None:

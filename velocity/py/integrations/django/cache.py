@@ -20,6 +20,7 @@ from velocity.py.api.writes.filtered_writes import APPLICATION_LEASE
 from velocity.py.integrations.databases import database
 from velocity.py.integrations.django.storage import check_options, checked_url
 from velocity.py.integrations.levels import strong_collection
+from velocity.py.language.arguments import any_ties
 
 DEFAULT_COLLECTION = "django_cache"
 OPTIONS = "COLLECTION", "CULL_FREQUENCY", "MAX_ENTRIES"
@@ -193,7 +194,9 @@ class Cache(BaseCache):  # type: ignore[misc]
             if removed > added or (count := len(entries)) <= self._limit:
                 return
             step = min(max(count - self._limit, count // self._sweep_divisor), SWEEP_STEP)
-            oldest = entries.find(None, sort="written", limit=step + 1, fields=["written"])
+            oldest = entries.find(
+                None, sort=any_ties("written"), limit=step + 1, fields=["written"]
+            )
             if not (ids := [entry.id for entry in oldest if entry.id != newest][:step]):
                 return
             removed += with_resends(entries.delete_many, ids)

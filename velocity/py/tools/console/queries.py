@@ -1,10 +1,4 @@
-"""The endpoints that query a collection, within limits of time and size.
-
-The pages of a query have one order, which writes to other documents do not change. Sorting by the
-id last does that for any query, but no index provides such a sort, so each page reads all matches.
-An index that is read in order is stable too, because its entries with equal keys have a fixed
-order, and it stops at the end of the page.
-"""
+"""The endpoints that query a collection, within limits of time and size."""
 
 import time
 from collections.abc import Iterable
