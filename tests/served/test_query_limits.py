@@ -111,11 +111,12 @@ def in_python(*stages):
 COUNTED = {"$count": "n"}
 PUSHED = {"$group": {"_id": None, "all": {"$push": "$text"}}}
 JOINED = {"$lookup": {"from": "items", "localField": "text", "foreignField": "text", "as": "same"}}
+LAST = {"limit": 1, "offset": COUNT - 1}
 LARGE = {
     "scan": ("find", {}),
-    "index": ("find", {"n": {"$gte": 0}}, "n"),
+    "index": ("find", {"n": {"$gte": 0}}, {"sort": "n"}),
     "ids": ("find", {"_id": {"$gte": "0"}}),
-    "sort": ("find", {}, "text", 1, COUNT - 1),
+    "sort": ("find", {}, {"sort": "text", **LAST}),
     "distinct": ("distinct", "text"),
     "update": ("update_where", {}, {"$set": {"other": 1}}),
     "result": ("aggregate", []),
@@ -133,13 +134,20 @@ LARGE = {
 }
 SMALL = {
     "count": ("count", {"text": {"$gt": ""}}),
-    "top": ("find", {}, "text", 10),
-    "index": ("find", {}, "n", 1, COUNT - 1),
+    "top": ("find", {}, {"sort": "text", "limit": 10}),
+    "index": ("find", {}, {"sort": "n", **LAST}),
     "$group": ("aggregate", [{"$group": {"_id": {"$mod": ["$n", 3]}, "n": {"$max": "$text"}}}]),
     "python top": ("aggregate", in_python({"$sort": {"text": -1}}, {"$limit": 3})),
     "python $group": ("aggregate", in_python({"$group": {"_id": 0, "n": {"$max": "$text"}}})),
     "python $addToSet": ("aggregate", in_python({"$group": {"_id": 0, "n": {"$addToSet": "x"}}})),
 }
+
+
+def call(items, name, *args):
+    """The second argument of `find` has its keywords."""
+    if name == "find":
+        return items.find(args[0], **dict(*args[1:]))
+    return getattr(items, name)(*args)
 
 
 @pytest.mark.parametrize("case", LARGE)
@@ -148,14 +156,14 @@ def test_a_query_beyond_the_budget_is_rejected(budgeted, case):
     before = items.change_count
     wording = "^the write.*{}.*batch_size" if name == "update_where" else "{}.*index.*cursor"
     with pytest.raises(MemoryLimitError, match=wording.format(r"query_memory \(100,000 bytes\)")):
-        getattr(remote, name)(*args)
+        call(remote, name, *args)
     assert items.change_count == before
 
 
 @pytest.mark.parametrize("case", SMALL)
 def test_a_small_answer_from_many_documents_fits_the_budget(budgeted, case):
     name, *args = SMALL[case]
-    served, own = (getattr(each, name)(*args) for each in budgeted)
+    served, own = (call(each, name, *args) for each in budgeted)
     assert served == own if name == "count" else sorted(map(repr, served)) == sorted(map(repr, own))
 
 

@@ -136,6 +136,7 @@ def test_a_closed_database_is_an_error(db, jobs):
 @dataclass
 class Job:
     n: int
+    odd: int | None = None
     odd: int = 0
 
 
