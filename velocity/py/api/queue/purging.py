@@ -5,6 +5,7 @@ from collections.abc import Mapping
 
 from velocity._core.document import Document
 from velocity._core.errors import MemoryLimitError, StorageError
+from velocity.py.api.queue.documents import SETTINGS
 from velocity.py.api.queue.events import CANCEL
 from velocity.py.api.queue.info import info_of
 from velocity.py.api.queue.inspection import expired, is_in
@@ -29,6 +30,8 @@ def _purge_held(store: JobStore, topic: Mapping[str, str]) -> int:
         for job, fields in expired(store.jobs, topic, store.time())
         if fields and fields["state"] != "dead" and is_in(topic, fields)
     )
+    if SETTINGS not in store.jobs:  # replacements require rules, and no index finds them
+        return total
     replaced = {"state": "held", "next.topic": topic.get("topic", {"$gte": ""})}
     removal = {"$unset": {"next": ""}}
     try:
