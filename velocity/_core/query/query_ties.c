@@ -148,8 +148,8 @@ static vel_status consider_ids(vel_query *q) {
 vel_status query_ties_next(vel_query *q, size_t *count) {
     if ((*count = rest_of_tie(q))) return VEL_OK;
     if ((q->done = !query_remaining(q))) return VEL_OK;
-    if ((*count = query_ties_complete(q, q->filter ? QUERY_SLICE : query_remaining(q))))
-        return VEL_OK;
+    bool all_match = q->keys_examined <= q->found;
+    if (all_match && (*count = query_ties_complete(q, query_remaining(q)))) return VEL_OK;
     if ((*count = query_ties_complete(q, QUERY_SLICE))) return VEL_OK;
     vel_status status = q->ties.by_id ? consider_ids(q) : VEL_OK;
     if (!q->by_id) *count = q->slice.count - q->slice.at;
