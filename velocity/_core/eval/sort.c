@@ -10,6 +10,7 @@
 #include "value/value_parts.h"
 
 #define TRIM_SLACK 128u   /* records allowed beyond twice `wanted` before trimming */
+#define INSERTED_MAX 32u  /* records that are selected by insertion rather than by sorting all */
 #define TRIM_BYTES ((size_t)4 << 20)  /* of records, above which there is no such slack */
 
 void sort_open(vel_sort *s, const vel_names *names, uint64_t wanted) {
@@ -135,6 +136,23 @@ static bool is_past_cutoff(const vel_sort *s, size_t key) {
     return after > 0;
 }
 
+/* Put the first `kept` items at the start, in order, overwriting others. Most take one comparison,
+ * because they follow the last one so far. Requires: kept > 0. */
+static void select_first(sort_item *all, size_t count, size_t kept) {
+    for (size_t i = 1; i < count; i++) {
+        sort_item item = all[i];
+        size_t last = i < kept ? i : kept - 1, low = 0;
+        if (i >= kept && sort_compare(&item, &all[last]) >= 0) continue;
+        for (size_t high = last; low < high;) {
+            size_t middle = (low + high) / 2;
+            if (sort_compare(&item, &all[middle]) < 0) high = middle;
+            else low = middle + 1;
+        }
+        memmove(all + low + 1, all + low, (last - low) * sizeof *all);
+        all[low] = item;
+    }
+}
+
 vel_status sort_end(vel_sort *s) {
     uint64_t count = sort_count(s), kept = count < s->wanted ? count : s->wanted;
     sort_entry *entries = (sort_entry *)(void *)s->entries.data;
@@ -144,8 +162,10 @@ vel_status sort_end(vel_sort *s) {
     sort_item *all = malloc((count + 1) * sizeof *all);
     if (!all) return VEL_E_NOMEM;
     for (uint64_t i = 0; i < count; i++) all[i] = sort_item_at(s, i);
-    vel_status status = merge_sort(all, count, sizeof *all, sort_compare);
-    if (status) {
+    vel_status status = VEL_OK;
+    if (kept && kept <= INSERTED_MAX) {
+        select_first(all, count, kept);
+    } else if ((status = merge_sort(all, count, sizeof *all, sort_compare))) {
         free(all);
         return status;
     }

@@ -1,6 +1,7 @@
 /* column_top.c: see column_top.h. */
 #include "query/column_top.h"
 
+#include "base/radix.h"
 #include "query/column_filter.h"
 #include "scan/scan.h"
 #include "value/value_key.h"
@@ -8,12 +9,9 @@
 #define TOP_MAX 1024u               /* the largest k; above it, all documents are sorted */
 #define TIES_SHARE 8u               /* a scan is faster if over 1/8 of the rows tie with the last */
 
-/* A candidate row. Smaller keys sort first. */
-typedef struct { int64_t key; uint32_t tag; } top_row;
-
 typedef struct {
-    top_row *rows;             /* [2 * kept + COLUMN_BLOCK] */
-    vel_buffer memory;         /* of the rows */
+    radix_item *rows, *spare;  /* [2 * kept + COLUMN_BLOCK]: candidates, as `rank_of` and tag */
+    vel_buffer memory;         /* of both */
     size_t count, wanted;
     size_t kept;               /* `wanted`, or the rows after the last trim, with all their ties */
     uint8_t types;             /* bitwise OR of the column's types */
@@ -98,32 +96,28 @@ static const int64_t *block_keys(const top_rows *t, const cached_column *by, siz
 
 /* --- rows ------------------------------------------------------------------------------------- */
 
-static int compare_rows(const void *a, const void *b) {
-    const top_row *x = a, *y = b;
-    return (x->key > y->key) - (x->key < y->key);
-}
-
-static int compare_tags(const void *a, const void *b) {
-    const top_row *x = a, *y = b;
-    return (x->tag > y->tag) - (x->tag < y->tag);
-}
+/* Map a key to an unsigned one, preserving order. */
+static uint64_t rank_of(int64_t key) { return (uint64_t)(key ^ INT64_MIN); }
 
 static vel_status make_room(top_rows *t, size_t kept) {
+    size_t capacity = 2 * kept + COLUMN_BLOCK;
     t->kept = kept;
     t->memory.size = t->count * sizeof *t->rows;
-    vel_status status = buffer_reserve(&t->memory, (2 * kept + COLUMN_BLOCK) * sizeof *t->rows);
-    t->rows = (top_row *)(void *)t->memory.data;
-    return status;
+    vel_status status = buffer_reserve(&t->memory, 2 * capacity * sizeof *t->rows);
+    if (status) return status;
+    t->rows = (radix_item *)(void *)t->memory.data;
+    t->spare = t->rows + capacity;
+    return VEL_OK;
 }
 
 /* Keep the top rows and those that tie with the last, since only the documents have the ids.
  * Returns VEL_OK, VEL_E_NOMEM, or VEL_NOT_FOUND if these are too many of `all` rows. */
 static vel_status trim(top_rows *t, size_t all) {
     if (t->count < t->wanted) return VEL_OK;
-    qsort(t->rows, t->count, sizeof *t->rows, compare_rows);
-    t->cutoff = t->rows[t->wanted - 1].key;
+    radix_sort(t->rows, t->spare, t->count);
+    t->cutoff = (int64_t)t->rows[t->wanted - 1].key ^ INT64_MIN;
     t->has_cutoff = true;
-    while (t->rows[t->count - 1].key > t->cutoff) t->count--;
+    while (t->rows[t->count - 1].key > rank_of(t->cutoff)) t->count--;
     if (t->count > t->wanted + TOP_MAX + all / TIES_SHARE) return VEL_NOT_FOUND;
     return make_room(t, t->count);
 }
@@ -150,7 +144,7 @@ static vel_status find(top_rows *t, const column_filter *filter, const column_re
                 if (!matches[n]) continue;
                 /* block_keys has not checked a block that it returned as it is. */
                 if (keys != buffer && keys[n] <= KEY_NAN) return VEL_NOT_FOUND;
-                t->rows[t->count++] = (top_row){keys[n] ^ t->flip, tags[at + n]};
+                t->rows[t->count++] = (radix_item){rank_of(keys[n] ^ t->flip), tags[at + n]};
             }
         }
         if (t->count < 2 * t->kept && t->has_cutoff) continue;
@@ -204,11 +198,11 @@ static vel_status feed_sort(vel_view *view, vel_filter *f, top_rows *t, vel_sort
                             vel_error *error) {
     vel_status status = VEL_OK;
     if (f) filter_resolve(f);
-    qsort(t->rows, t->count, sizeof *t->rows, compare_tags);
+    for (size_t i = 0; i < t->count; i++) t->rows[i].key = t->rows[i].value;
+    size_t tags = radix_sort_unique(t->rows, t->spare, t->count);
     feeder g = {t, f, order, error};
-    for (size_t i = 0; i < t->count && !status; i++)
-        if (!i || t->rows[i].tag != t->rows[i - 1].tag)
-            status = view_visit_tag(view, t->rows[i].tag, feed_document, &g, error);
+    for (size_t i = 0; i < tags && !status; i++)
+        status = view_visit_tag(view, t->rows[i].key, feed_document, &g, error);
     return status;
 }
 
