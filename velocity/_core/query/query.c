@@ -10,15 +10,19 @@
 #define CLAIM_PREFETCH 2u  /* documents prefetched for the next claims */
 #define RUN_NS 10000000    /* of query_run */
 
+static bool needs_first_only(const vel_query *q) {
+    return q->limit == 1 && !q->skip && !q->count_only && !q->distinct && !q->other &&
+           !q->headers && q->source_count == 1 && q->sources->index &&
+           q->sources->range_count == 1 && !q->sources->merged && !q->view;
+}
+
 static void rewind_query(vel_query *q) {
     q->source = q->range = q->other_range = 0;
     q->positioned = q->done = q->tied = false;
     q->other_read = !q->other;
     q->found = q->passed = 0;
     q->records.size = q->tie.size = q->slice.at = q->slice.count = 0;
-    q->first_only = q->limit == 1 && !q->skip && !q->count_only && !q->distinct && !q->other &&
-                    !q->ties.end && !q->headers && q->source_count == 1 && q->sources->index &&
-                    q->sources->range_count == 1 && !q->sources->merged && !q->view;
+    q->first_only = !q->ties.end && needs_first_only(q);
 }
 
 static vel_status set_open(hash_set *s) {
@@ -384,7 +388,7 @@ static vel_status read_first(vel_query *q, call_mode mode, vel_error *error) {
     const query_range *range = s->ranges;
     index_read read;
     uint64_t hashes[1 + CLAIM_PREFETCH];
-    size_t count, capacity = q->locked ? 1 + CLAIM_PREFETCH : 1;
+    size_t count, capacity = q->locked ? 1 + CLAIM_PREFETCH : q->ties.end ? 2 : 1;
     index_cursor_open(&q->cursor, s->index, range->begin, range->begin_size, range->end,
                       range->end_size, q->reverse);
     uint64_t seq = collection_batch_seq(q->c);
@@ -393,8 +397,10 @@ static vel_status read_first(vel_query *q, call_mode mode, vel_error *error) {
     if (index_multikey(s->index) != s->multikey) return VEL_MISMATCH;
     q->done = !count;
     if (!count) return VEL_OK;
+    q->slice.count = q->ties.end ? count : 0;
+    if (q->ties.end && (count > 1 ? !query_ties_complete(q, 1) : !q->cursor.done)) return VEL_OK;
     read.hash = hashes[0];
-    if (count > 1) engine_prefetch_hashes(q->e, q->c, hashes + 1, count - 1);
+    if (q->locked && count > 1) engine_prefetch_hashes(q->e, q->c, hashes + 1, count - 1);
     size_t one = 1;
     if ((status = read_documents(q, seq, &read, &one, mode, &q->records, error))) return status;
     q->first_only = false;
@@ -405,6 +411,15 @@ static vel_status read_first(vel_query *q, call_mode mode, vel_error *error) {
     else q->records.size = 0;
     q->hash = read.hash;
     return status;
+}
+
+bool query_find_untied(vel_query *q) {
+    vel_error error;
+    if (!needs_first_only(q) || (q->filter && q->filter->needs_python)) return false;
+    q->opened_seq = collection_batch_seq(q->c);
+    vel_status status = REJECT_UNKNOWN_TAGS(read_first(q, MODE_ATTACHED, &error), &error);
+    q->keys_examined = 0;
+    return !status && q->done && query_is_isolated(q);
 }
 
 /* Requires: the slice has entries. */

@@ -149,6 +149,9 @@ void query_close(vel_query *q);
  * its multikey fields changed, or it is `locked` and needs a range of ids; VEL_E_PYTHON with an
  * exception; VEL_E_*. */
 vel_status query_step(vel_query *q, call_mode mode, vel_error *error);
+/* Fast path of a query with ties and limit 1, with the GIL held and before query_open. Returns true
+ * if `records` has the result, which needs no sort. Otherwise run the query as usual. */
+bool query_find_untied(vel_query *q);
 /* Take blocking steps for a few milliseconds, and move the matches to `order` unless that is NULL.
  * With `some`, also stop once a slice of matches has been found. Returns as query_step does. */
 vel_status query_run(vel_query *q, vel_sort *order, bool some, vel_error *error);

@@ -191,14 +191,19 @@ cdef class QueryBase(QueryExecutor):
     @cython.final
     cdef inline object _first_bound(self, _Shape cached, dict filter, bound_query *a):
         """Return the first document of a bound plan, or None."""
-        if not cached.is_plain:
+        if not (cached.is_plain or (cached.plan.ties.end and self._waiting is None)):
             documents = self._run_bound(cached, filter, 0, 1, a)
             return documents[0] if documents else None
         self._check_nowait(False)
         alive = cached.prepare(self, filter, 0, 1, a)
         if alive is None:
             return None
-        if self._waiting is None:
+        if not cached.is_plain:
+            a.q.e, a.q.c, a.q.view = self.e, self.c, self.view
+            if not query_find_untied(&a.q):
+                documents = self._run_query(&a.q, filter, cached.order, 0, 0, 1)
+                return documents[0] if documents else None
+        elif self._waiting is None:
             self._walk(&a.q, NULL)
         else:
             walk_inline(self, &a.q, NULL)

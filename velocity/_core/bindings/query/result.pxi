@@ -95,6 +95,7 @@ cdef extern from "query/query.h" nogil:
         vel_buffer records
     void query_clear(vel_query *q)
     vel_status query_open(vel_query *q)
+    bint query_find_untied(vel_query *q)
     void query_restart(vel_query *q)
     void query_close(vel_query *q)
     vel_status query_step(vel_query *q, call_mode mode, vel_error *error)
