@@ -54,6 +54,20 @@ def test_the_second_call_of_a_shape_runs_in_the_core(served, address):
         assert connection.mailbox.count >= 3
 
 
+@pytest.mark.parametrize(
+    "sort", ["n", ["-n"], ("n",), [("n", -1)], {"n": 1}, ["n", "_id"], {"n": 1, "_id": -1}]
+)
+def test_ties_are_in_id_order_in_every_form_of_a_sort(served, sort):
+    tied, expected = served.client.create_collection("tied"), [f"{n:02}" for n in range(40)]
+    tied.put_many((id, {"n": 1}) for id in expected)
+    tied.create_index("n")
+    if sort == {"n": 1, "_id": -1}:
+        expected.reverse()
+    for run in served.in_python, served.in_core:
+        assert ids(run(tied.find, {"n": {"$gt": 0}}, sort=sort, limit=3)) == expected[:3]
+        assert run(tied.find_one, {"n": {"$gt": 0}}, sort=sort).id == expected[0]
+
+
 def test_native_operands_run_in_the_core(served):
     orders = create_orders(served.client)
     orders.create_index("day")

@@ -109,6 +109,7 @@ class Method:
     _is_composed: bool = False  # its general form only calls other methods of its handle
     _summarizes: bool = False  # its result has no documents, and does not depend on their order
     _has_id_order: bool = False  # its result is in id order unless it has a filter or a sort
+    _has_open_ties: bool = False  # its sort on the wire ends with the id only if it says so
     _follows_writes: bool = False  # it reads the changes, so a snapshot does not have it
     _merges: bool = False  # it may change some fields of a document, and so store all again
     _takes_update: bool = False  # its second argument is an update
@@ -183,7 +184,13 @@ _MANY_IDS = {**_ONE_ID, "by_id": "many"}
 _BULK = {**_MANY_IDS, "bounded": True, "untimed": True, "metric": "batch"}
 _OPERATIONS = {**_QUERY, "takes_operations": True, "metric": "batch"}
 _COLUMNS = {"wire": None, "traced": True, "bounded": True, "_has_id_order": True}
-_FIND = {**_QUERY, "reads_inline": True, "metric": "find", "_has_id_order": True}
+_FIND = {
+    **_QUERY,
+    "reads_inline": True,
+    "metric": "find",
+    "_has_id_order": True,
+    "_has_open_ties": True,
+}
 _PAGE = ("filter", "sort", "limit", "offset", "fields")
 _DDL = {"changes_catalog": True, "traced": True}
 

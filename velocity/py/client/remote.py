@@ -45,7 +45,7 @@ from velocity.py.rpc.snapshot_backend import token_of
 from velocity.py.wire.addresses import Address, address_of
 from velocity.py.wire.arguments import shielded_call
 from velocity.py.wire.frames import CALL, MESSAGE_MAX
-from velocity.py.wire.sorts import FINDS, convert_sort, sent_sort
+from velocity.py.wire.sorts import convert_sort, sent_sort
 from velocity.py.wire.values import encoded
 
 if TYPE_CHECKING:
@@ -155,7 +155,7 @@ class RemoteBackend(RpcBackend):
     ) -> bytes:
         """The payload of a CALL frame."""
         call: dict[str, Any] = {"method": method.wire}
-        if method.name in FINDS:
+        if method._has_open_ties:
             args, kwargs = list(args), dict(kwargs)
             convert_sort(sent_sort, args, kwargs)
         if method.name == "commit":  # the core then returns an unmet condition as the result

@@ -20,7 +20,7 @@ from velocity.py.rpc.snapshot_backend import RpcSnapshotCollection, check_in_sna
 from velocity.py.rpc.snapshots import ServedSnapshot
 from velocity.py.wire.errors import error_data
 from velocity.py.wire.frames import ERROR, RESULT
-from velocity.py.wire.sorts import FINDS, convert_sort, received_sort
+from velocity.py.wire.sorts import convert_sort, received_sort
 from velocity.py.wire.values import decoded, encoded, encoded_result
 
 SEARCH_LIMIT = 10  # the protocol's default, which Collection.search does not have
@@ -60,7 +60,7 @@ def parse(message: dict[str, Any]) -> WireCall:
         collection = parse_collection(collection)
     if NON_NATIVE in message:
         mark_non_native(message[NON_NATIVE], args, kwargs)
-    if name in FINDS:
+    if method._has_open_ties:
         convert_sort(received_sort, args, kwargs)
     if name == "search" and len(args) < 3:
         kwargs.setdefault("limit", SEARCH_LIMIT)

@@ -18,7 +18,7 @@ from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.embedded.queries import log_slow_query
 from velocity.py.rpc.session import handle_of
 from velocity.py.server.limits import query_memory
-from velocity.py.wire.sorts import FINDS, received_sort
+from velocity.py.wire.sorts import received_sort
 from velocity.py.wire.values import decode_value, decoded
 
 # Decoded documents count against `query_memory` with at most this many times their stored size.
@@ -62,7 +62,7 @@ class PreparedQueries:
             handle = handle_of(self._db, *collection)
         except VelocityError:  # it was dropped, or the database was closed
             return None
-        if sort is not None and decoded(payload)["method"] in FINDS:
+        if sort is not None and WIRE_METHODS[decoded(payload)["method"]]._has_open_ties:
             sort = received_sort(sort)
         return (handle, filter, sort, fields) if isinstance(handle, EmbeddedCollection) else None
 

@@ -8,7 +8,6 @@ from velocity._core.limits import checked
 from velocity.py.language.arguments import SORT_FIELDS_MAX, any_ties
 from velocity.py.language.id_field import ID
 
-FINDS = frozenset({"find", "find_one"})
 _BY_ID = ID, f"-{ID}", (ID, 1), (ID, -1), [ID, 1], [ID, -1]
 
 
