@@ -101,6 +101,8 @@ def import_deferred_modules():
 def pytest_configure(config):
     if SEED != DEFAULT_SEED:
         config.option.hypothesis_seed = SEED
+    if "VELOCITY_TEST_MONGODB" in os.environ:  # tests compare the queries that the client finishes
+        config.addinivalue_line("filterwarnings", "ignore:.* transfers .* from MongoDB")
     import_deferred_modules()
     signal.signal(signal.SIGINT, signal.default_int_handler)  # a background job ignores Ctrl-C
     root = os.environ.get("VELOCITY_TEST_ROOT")

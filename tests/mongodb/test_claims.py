@@ -24,9 +24,9 @@ waiting, seen = {"state": "waiting"}, []
 with velocity.connect(url, timeout=float(timeout)) as db:
     jobs = db[name]
     claim = {
-        "set": lambda: jobs.find_one_and_update(waiting, {"$set": {"state": "done"}}, "rank"),
-        "unset": lambda: jobs.find_one_and_update(waiting, {"$unset": {"state": 1}}, "rank"),
-        "delete": lambda: jobs.find_one_and_delete(waiting, "rank"),
+        "set": lambda: jobs.find_one_and_update(waiting, {"$set": {"state": "done"}}, sort="rank"),
+        "unset": lambda: jobs.find_one_and_update(waiting, {"$unset": {"state": 1}}, sort="rank"),
+        "delete": lambda: jobs.find_one_and_delete(waiting, sort="rank"),
     }[how]
     print("ready", flush=True)
     sys.stdin.readline()

@@ -10,6 +10,8 @@ from support.mongodb_traffic import received
 from support.waiting import run_async
 from velocity import PerformanceWarning
 
+pytestmark = pytest.mark.filterwarnings("error::velocity.PerformanceWarning")
+
 SIZE = 1200
 RARE = {"$jsonSchema": {"required": ["rare"]}}
 EVERY = {"$jsonSchema": {"required": ["n"]}}

@@ -69,7 +69,7 @@ def check(random, ours, theirs):
     method, limit = random.choice(["find", "cursor"]), random.choice([None, 9])
 
     def found(collection):
-        documents = getattr(collection, method)(filter, sort, limit, 0, fields)
+        documents = getattr(collection, method)(filter, sort=sort, limit=limit, fields=fields)
         return [repr((each.id, each.version, each.to_dict())) for each in documents]
 
     def columns(collection):
