@@ -828,8 +828,13 @@ def check_swap(
 def checked_pair[T](collection: str, pair: T) -> T:
     """Check an item of put_many, and return it."""
 
-def check_pairs(collection: str, pairs: Iterable[object]) -> None:
-    """Check a list of such items."""
+def check_put(
+    collection: str, id: object = None, fields: object = None, *_: object, **options: object
+) -> None:
+    """Check the arguments of put."""
+
+def check_put_many(collection: str, pairs: object = None, *_: object, **options: object) -> None:
+    """Check the arguments of put_many, unless the pairs are lazy."""
 
 def checked_operation[T](operation: T, with_checked_filter: Callable[[T], T]) -> T:
     """Check a BatchOperation or a comparison. Return it, or if its filter has doubtful operands,

@@ -152,3 +152,25 @@ VEL_INLINE bool any_key(PyObject *dict, bool (*test)(PyObject *key)) {
 bool dict_has_operators(PyObject *dict) { return any_key(dict, is_operator); }
 
 bool dict_has_paths(PyObject *dict) { return any_key(dict, is_path); }
+
+static bool is_plain_operand(PyObject *value, bool is_id, int levels) {
+    if (PyUnicode_CheckExact(value))
+        return is_id || (PyUnicode_GET_LENGTH(value) && PyUnicode_READ_CHAR(value, 0) > '9');
+    if (is_id) return false;
+    if (PyDict_CheckExact(value)) return levels && dict_has_plain_operands(value, levels - 1);
+    return PyLong_CheckExact(value) || PyBool_Check(value) || value == Py_None;
+}
+
+bool dict_has_plain_operands(PyObject *dict, int levels) {
+    PyObject *key, *value;
+    Py_ssize_t position = 0;
+    bool is_plain = true;
+    LOCK_CONTAINER(dict);
+    pydict_view view = pydict_view_of(dict);
+    while (is_plain && pydict_next(&view, &position, &key, &value)) {
+        is_plain = PyUnicode_CheckExact(key) &&
+                   is_plain_operand(value, PyUnicode_GET_LENGTH(key) == 3 && is_path(key), levels);
+    }
+    UNLOCK_CONTAINER();
+    return is_plain;
+}

@@ -67,5 +67,8 @@ int pynames_number(vel_names *n, PyObject *name, bool add, uint32_t *number,
 bool dict_has_operators(PyObject *dict);
 /* Whether one of a dict's keys contains a dot, or is "_id". Never raises. */
 bool dict_has_paths(PyObject *dict);
+/* True only if a filter has nothing but integers, None and strings that cannot begin a number or a
+ * date, in at most `levels` of nested dicts, and its id is a string. Never raises. */
+bool dict_has_plain_operands(PyObject *dict, int levels);
 
 #endif

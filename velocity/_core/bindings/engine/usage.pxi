@@ -112,10 +112,18 @@ cpdef object checked_pair(object collection, object pair):
     return pair
 
 
-def check_pairs(collection, pairs):
-    """Check a list of such items."""
-    for pair in pairs:
-        checked_pair(collection, pair)
+def check_put(collection, id=None, fields=None, *_, **options):
+    """Check the arguments of put."""
+    if type(fields) is not dict or "_id" in <dict>fields:
+        check_replacement(collection, id, fields)
+
+
+def check_put_many(collection, pairs=None, *_, **options):
+    """Check the arguments of put_many, unless the pairs are lazy."""
+    for pair in pairs if isinstance(pairs, (list, tuple)) else ():
+        fields = (<tuple>pair)[1] if type(pair) is tuple and len(<tuple>pair) == 2 else None
+        if type(fields) is not dict or "_id" in <dict>fields:
+            checked_pair(collection, pair)
 
 
 def checked_operation(operation, with_checked_filter):

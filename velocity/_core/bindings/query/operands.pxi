@@ -33,6 +33,8 @@ cdef set find_operands(object filter, bint native_types, object converting):
     cdef operand_search s = operand_search(OPERANDS_MAX, native_types, False, NULL)
     if converting:
         s.converting = <PyObject *>converting
+    elif type(filter) is dict and dict_has_plain_operands(filter, 1):  # as most filters do
+        return None
     if not isinstance(filter, dict):
         if filter is None or not isinstance(filter, Mapping):
             return None

@@ -8,8 +8,9 @@ ASSIGNING_OPERATORS = frozenset(
 cdef inline int check_paths(QueryBase c, object filter, object sort, object fields,
                             object update) except -1:
     cdef set passed = c._passed
-    if STRICT in passed and not (have_passed(passed, filter, 0) and have_passed(passed, sort, 0)
-                                 and have_passed(passed, fields, 0) and only_assigns(update)):
+    if passed and STRICT in passed and not (
+            have_passed(passed, filter, 0) and have_passed(passed, sort, 0)
+            and have_passed(passed, fields, 0) and only_assigns(update)):
         c._check_paths({"filter": filter, "sort": sort, "fields": fields, "update": update})
     return 0
 

@@ -10,14 +10,21 @@ from typing import Any
 
 from velocity._core.engine import (
     check_filtered_write,
-    check_pairs,
+    check_put,
+    check_put_many,
     check_replacement,
     check_swap,
     check_update,
 )
 from velocity._core.usage import check_ids, check_offset, misplaced_arguments
 
-CHECKS: dict[str, Callable[..., None]] = {}
+CHECKS: dict[str, Callable[..., None]] = {
+    "insert": check_put,
+    "put": check_put,
+    "replace": check_put,
+    "insert_many": check_put_many,
+    "put_many": check_put_many,
+}
 _ABSENT: Any = {}  # a filter that the call lacks
 
 
@@ -41,20 +48,9 @@ def delete_many(collection: str, ids: Any = None, *_: Any, **options: Any) -> No
     check_ids("delete_many", ids)
 
 
-@_checks("insert", "replace")
-def put(collection: str, id: Any = None, fields: Any = None, *_: Any, **options: Any) -> None:
-    check_replacement(collection, id, fields)
-
-
 @_checks()
 def setdefault(collection: str, id: Any = None, default: Any = None, *_: Any, **kw: Any) -> None:
     check_replacement(collection, id, default)
-
-
-@_checks("insert_many")
-def put_many(collection: str, pairs: Any = None, *_: Any, **options: Any) -> None:
-    if isinstance(pairs, (list, tuple)):  # see `takes_pairs` for the others
-        check_pairs(collection, pairs)
 
 
 @_checks()

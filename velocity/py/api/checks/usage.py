@@ -119,10 +119,11 @@ def checked_operations(db: Any, operations: Any, may_wait: bool = True) -> Any:
             return operation if filter is operation.filter else operation.__replace__(filter=filter)
         return operation
 
+    if isinstance(operations, (list, tuple)):
+        return list(map(checked_operation, operations, repeat(with_checked_filter)))
     if not isinstance(operations, Iterable) or isinstance(operations, (str, Mapping)):
         return operations
-    checked = map(checked_operation, operations, repeat(with_checked_filter))
-    return list(checked) if isinstance(operations, (list, tuple)) else checked
+    return map(checked_operation, operations, repeat(with_checked_filter))
 
 
 def query_of(name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
@@ -144,7 +145,8 @@ def checks_arguments[**P, T](function: Callable[P, T]) -> Callable[P, T]:
                 check(*args[1:], **kwargs)
             # The call itself begins with these steps, so their errors are its own.
             args[0]._check_active()
-            check_paths_of_call(handle := args[0]._handle(args[1]), name, args[2:], kwargs)
+            if (handle := args[0]._handle(args[1]))._may_be_strict:
+                check_paths_of_call(handle, name, args[2:], kwargs)
             if doubtful_operands(handle, query_of(name, args[2:], kwargs)):
                 args = *args[:2], *checked_call(handle, name, args[2:], kwargs)
         return run(*args, **kwargs)
