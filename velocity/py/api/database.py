@@ -31,6 +31,7 @@ from velocity._core.limits import within
 from velocity._core.suggestions import similar
 from velocity._core.usage import advisory
 from velocity.py.api.backend import Backend, Capabilities, backend_for_config
+from velocity.py.api.checks.usage import note_schema
 from velocity.py.api.collection import Collection
 from velocity.py.api.handles import CollectionEntries, ProxyCollection, Tracer
 from velocity.py.api.memoized.decorator import memoize
@@ -399,7 +400,7 @@ class VelocityDB:
     def _look_up(self, name: str) -> Collection:
         handle = self._backend.collection(name)
         with advisory():
-            handle._note_schema(handle._known_schema())
+            note_schema(handle, handle._known_schema())
         return self._traced(handle)
 
     def _traced(self, handle: Collection) -> Collection:

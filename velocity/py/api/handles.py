@@ -99,7 +99,7 @@ class ProxyCollection(CollectionHandle):
         return self._inner._stale
 
     @property
-    def _may_be_strict(self) -> bool:  # type: ignore[override]
+    def _may_be_strict(self) -> bool:
         return self._inner._may_be_strict
 
     @_may_be_strict.setter
@@ -110,7 +110,7 @@ class ProxyCollection(CollectionHandle):
         return self._inner._known_schema()
 
     @property
-    def _converting(self) -> Set[str]:  # type: ignore[override]
+    def _converting(self) -> Set[str]:
         return self._inner._converting
 
     @_converting.setter

@@ -114,12 +114,6 @@ class Handle(PymongoRemedies, ABC):
         """Return the schema of a handle that was just looked up, if possible without a request."""
         return self._backend.schema(cast("Collection", self))
 
-    def _note_schema(self, schema: Schema | None) -> None:
-        """Record which checks the schema requires of each query."""
-        self._may_be_strict = schema is not None and schema.strict
-        fields = {} if schema is None else schema.fields
-        self._converting = {name for name, each in fields.items() if each.type._converts_text}
-
     def _check_writable(self) -> None:
         """Raise if this handle reads a snapshot, before a write that bypasses its methods."""
 

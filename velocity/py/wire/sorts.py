@@ -41,6 +41,6 @@ def received_sort(sort: Any) -> Any:
         *fields, last = sort
         if last == ID and isinstance(sort, list):
             return fields[0] if len(fields) == 1 and isinstance(fields[0], str) else fields
-        if last == ID and type(sort[ID]) is int and sort[ID] == 1:
+        if last == ID and isinstance(sort, dict) and type(sort[ID]) is int and sort[ID] == 1:
             return {path: sort[path] for path in fields}
     return any_ties(sort)

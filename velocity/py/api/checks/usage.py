@@ -42,6 +42,13 @@ def register_query(method: Callable[..., Any]) -> str | None:
     return None
 
 
+def note_schema(handle: Any, schema: Any) -> None:
+    """Record on a handle which checks its schema requires of each query."""
+    handle._may_be_strict = schema is not None and schema.strict
+    fields = {} if schema is None else schema.fields
+    handle._converting = {name for name, each in fields.items() if each.type._converts_text}
+
+
 def check_paths(handle: Any, arguments: Mapping[str, Any], may_wait: bool = True) -> None:
     """Reject the paths that a strict schema lacks. See strict.py."""
     if handle._may_be_strict:
@@ -166,7 +173,7 @@ def changes_schema[**P](method: Callable[P, None]) -> Callable[P, None]:
             sampling.sampler_of(handle).forget()
             handle._may_be_strict = True
             with advisory():
-                handle._note_schema(handle.schema)
+                note_schema(handle, handle.schema)
 
     wrapper: Callable[..., None] = call
     return wrapper
