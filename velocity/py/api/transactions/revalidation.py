@@ -31,6 +31,7 @@ from velocity._core.engine import (
 )
 from velocity._core.errors import ConflictError, QueryError
 from velocity._core.limits import checked, held
+from velocity._core.usage import unchecked
 from velocity.py.api.backend import SEARCH_CONDITIONS, Op
 from velocity.py.api.transactions.lookup import Lookup, new_table
 from velocity.py.api.transactions.overlay import AFTER_IDS, Hidden, Page, StoredMatches, matcher
@@ -60,7 +61,7 @@ def revalidate(ops: Sequence[Op]) -> list[int]:
     _check_documents(rest)
     with Attempts("the commit", collections, ATTEMPTS_MAX, LOCK_LEASE) as attempts:
         while attempts.begin():
-            hold = [each.catch_up() for each in searched]  # all, so that none falls behind
+            hold = [unchecked(each.catch_up) for each in searched]  # all, so none falls behind
             if all(hold):
                 conditions = [each.condition(attempts.locked) for each in searched]
                 try:

@@ -5,6 +5,7 @@ from contextlib import closing
 from typing import Any
 
 from velocity._core.errors import ConsistencyError, SchemaError
+from velocity._core.usage import unchecked
 from velocity.py.api.backend import SEARCH_CONDITIONS
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
@@ -122,9 +123,9 @@ class Writer:
         with closing(backend_type(self.proposer, self.claims, attempts)) as backend:
             if collection is None:
                 call = WireCall(method, None, [*args], {**kwargs})
-                return execute(VelocityDB(backend=backend), call, Session())
+                return unchecked(execute, VelocityDB(backend=backend), call, Session())
             handle = backend.handle(collection.name, collection._number)
-            return method.invoke(handle, *args, **kwargs)
+            return unchecked(method.invoke, handle, *args, **kwargs)
 
 
 def arguments_of(message: bytes) -> tuple[list[Any], dict[str, Any]]:
