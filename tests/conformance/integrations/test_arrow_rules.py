@@ -64,7 +64,7 @@ def leaves():
     yield pa.array([UUID(int=1).bytes, UUID(int=1 << 127).bytes], pa.uuid())
     yield pa.array(['{"a": 1}', "[]"], pa.json_())
     yield pa.array([1, 0], pa.int8()).cast(pa.bool8())
-    yield pa.array([648, 1]).cast(pa.opaque(pa.int64(), "period", "pandas"))
+    yield pa.array([6.5, 1.0]).cast(pa.opaque(pa.float64(), "length", "vendor"))
     yield pa.array([[1, 2], [3, 4]], pa.list_(pa.int8(), 2)).cast(
         pa.fixed_shape_tensor(pa.int8(), [2])
     )

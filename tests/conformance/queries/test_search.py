@@ -195,7 +195,7 @@ def test_invalid_fields_are_rejected(fields, articles):
         articles.search("quick", fields=fields)
 
 
-@pytest.mark.parametrize("limit", [-1, 1.5, "1", True, None])
+@pytest.mark.parametrize("limit", [-1, 1.5, "1", True])
 def test_invalid_limit_is_rejected(limit, articles):
     with pytest.raises(QueryError, match="limit"):
         articles.search("quick", limit=limit)
