@@ -2,6 +2,7 @@
 
 import json
 import warnings
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -12,6 +13,7 @@ from support.releases import memoized, queue_rules, queue_slots, queues
 from support.releases.manifests import decode, definition_in, fingerprint, row_of, rows_in, state_of
 from support.waiting import DEADLINE
 from velocity import Collection, VelocityDB
+from velocity._core.usage import unchecked
 
 MODES = ["memory-first", "hybrid", "persistent"]
 # By their keys in a manifest.
@@ -192,7 +194,9 @@ class ExpectedDatabase:
         """Update a document with its own fields."""
         rows = self.rows[collection.name]
         old = next(iter(rows.values()))
-        assert collection.update(old.id, collection[old.id].fields) == old.version + 1
+        fields = collection[old.id].fields  # earlier releases stored any field `_id`
+        update = partial(unchecked, collection.update) if "_id" in fields else collection.update
+        assert update(old.id, fields) == old.version + 1
         new = row_of(collection[old.id])
         assert new.modified > old.modified
         assert new == old._replace(version=old.version + 1, modified=new.modified)

@@ -89,6 +89,8 @@ def _config(db: VelocityDB, session: Session, _: bool = True) -> dict[str, Any]:
     """
     settings = {each.name: getattr(db.config, each.name) for each in fields(db.config)}
     del settings["access"], settings["native_types"]
+    if not db.config._has_cache_size:
+        settings["cache_size"] = int(db.config.cache_size)  # the default is of a subclass
     if isinstance(cluster := settings["cluster"], ClusterConfig):
         settings["cluster"] = {each.name: getattr(cluster, each.name) for each in fields(cluster)}
     return {
