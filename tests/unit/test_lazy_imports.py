@@ -44,6 +44,11 @@ def test_operators(call):
     assert output_of(f"{ORDERS}print({call})") == "1"
 
 
+def test_first_imports_with_a_signal_handler():
+    handler = "import signal; signal.signal(signal.SIGTERM, lambda *_: None)"
+    assert output_of(f"{handler}{ORDERS}print(orders.count({UNPAID}))") == "1"
+
+
 @pytest.mark.slow
 def test_the_data_frame_of_an_unpickled_result(monkeypatch):
     """The program has no collection. pandas itself fails if all imports are lazy."""

@@ -67,12 +67,16 @@ class UninterruptedImporter:
     A signal handler that needs the same module then waits for it.
     """
 
+    # If all imports are lazy, a later first use of these names would call this importer.
+    _runs_signal_handlers = staticmethod(runs_signal_handlers)
+    _import = staticmethod(uninterrupted(import_module))
+
     def find_spec(self, name: str, path: Any, target: object = None) -> ModuleSpec | None:
         if not (name.startswith("velocity.") and _has_signal_handler()):
             return None
         # Without the lock, the caller only searches. With it twice, the import is nested.
         is_first = any(lock.name == name and len(lock.count) == 1 for lock in _own_locks())
-        if is_first and runs_signal_handlers():
+        if is_first and self._runs_signal_handlers():
             return ModuleSpec(name, self)  # type: ignore[arg-type]
         spec = PathFinder.find_spec(name, path)
         if spec is None or type(spec.loader) is not SourceFileLoader:
@@ -88,7 +92,7 @@ class UninterruptedImporter:
             for lock in locks:
                 lock.release()
             try:
-                module = uninterrupted(import_module)(spec.name)
+                module = self._import(spec.name)
             finally:
                 for lock in locks:
                     lock.acquire()
