@@ -27,7 +27,7 @@ def test_from_a_directory_in_use_to_a_server_and_on(sources):
     def peaks(path):
         with ExitStack() as stack:
             owner, *others = (
-                stack.enter_context(velocity.open(each)) for each in (path, None, None)
+                stack.enter_context(velocity.open(each)) for each in (path, ":memory:", ":memory:")
             )
             owner["items"].put("unflushed", {})
             one, other = (
