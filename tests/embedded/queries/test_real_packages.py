@@ -99,12 +99,15 @@ def test_ten_largest_in_a_section(index, packages, rank):
     assert found.total == len(sizes)
     plan = packages.explain({"section": section}, sort="-size", limit=10)
     assert (plan["index"], plan["order"]) == (["section_1_size_-1"], "index")
-    assert plan["keys_examined"] == plan["documents_examined"] == plan["returned"] == 10
+    with_ties = sum(size >= sizes[9] for size in sizes)
+    assert plan["keys_examined"] == plan["documents_examined"] == with_ties
+    assert plan["returned"] == 10
     # The smallest: the same index, read backwards.
     found = packages.find({"section": section}, sort="size", limit=10)
     assert [each["size"] for each in found] == sizes[:-11:-1]
     plan = packages.explain({"section": section}, sort="size", limit=10)
-    assert plan["order"] == "index" and plan["reverse"] and plan["keys_examined"] == 10
+    assert plan["order"] == "index" and plan["reverse"]
+    assert plan["keys_examined"] == sum(size <= sizes[-10] for size in sizes)
 
 
 @pytest.mark.parametrize("rank", [0, 20])
