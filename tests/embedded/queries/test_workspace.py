@@ -262,7 +262,7 @@ def temporary_files():
     for descriptor in os.listdir("/proc/self/fd"):
         with contextlib.suppress(FileNotFoundError):
             links.add(os.readlink(f"/proc/self/fd/{descriptor}"))
-    return {link for link in links if "etilqs" in link}
+    return {link for link in links if "etilqs" in link or "/#" in link}  # "#": from O_TMPFILE
 
 
 @pytest.mark.slow
