@@ -207,6 +207,8 @@ def test_delete_requires_confirmation_after_a_warning(run):
     command = "delete", "users", "--filter", '{"id": {"$ne": "ada"}}'
     error = run(*command, code=2)
     assert "Use '_id'" in error and "Pass --yes" in error
+    update = "update", *command[1:], '{"age": 1}'
+    assert "Pass --yes" in run(*update, code=2) and run("count", "users", '{"age": 1}') == "0\n"
     assert run(*command, "--yes") == "3\n"
 
 
@@ -216,7 +218,7 @@ def test_delete_requires_confirmation_after_a_warning(run):
         ["find", "users", "--sort", "-id"],
         ["count", "users", '{"$or": [{"id": {"$regex": "a"}}]}'],
         ["aggregate", "users", '[{"$match": {"id": "ada"}}]'],
-        ["update", "users", "--filter", '{"id": "ada"}', '{"age": 1}'],
+        ["update", "users", "--filter", '{"id": "ada"}', '{"age": 1}', "--yes"],
     ],
 )
 def test_id_without_an_underscore_warns_unless_it_is_a_field(run, place, capsys, command):

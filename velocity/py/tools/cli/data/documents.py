@@ -6,7 +6,6 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.errors import NotFoundError
 from velocity.py.tools.cli.common.arguments import Parser
-from velocity.py.tools.cli.common.console import confirm
 from velocity.py.tools.cli.common.database import collection_of, open_database
 from velocity.py.tools.cli.common.decimals import (
     document_for,
@@ -25,9 +24,9 @@ from velocity.py.tools.cli.common.values import print_json, print_result
 from velocity.py.tools.cli.common.writing import collection_to_write, open_for_writing
 from velocity.py.tools.cli.data.selection import (
     add_selection,
+    confirm_mistakes,
     looks_like_filter,
     selected_filter,
-    warn_of_mistakes,
 )
 from velocity.py.tools.console.descriptions import with_metadata
 from velocity.py.tools.formats.errors import InputError
@@ -82,9 +81,6 @@ def add_commands(commands: Any) -> None:
     add_database(parser)
     add_collection(parser)
     add_selection(parser, "delete")
-    parser.add_argument(
-        "--yes", action="store_true", help="do not ask for confirmation after a warning"
-    )
     add_json(parser)
 
     parser = add_command(
@@ -153,8 +149,7 @@ def run_delete(options: argparse.Namespace) -> int:
         collection = collection_of(db, options.collection)
         if filter is not None:
             filter = filter_for(collection, filter)
-            if warn_of_mistakes(collection, filter) and not options.yes:
-                confirm("delete the matching documents anyway?", "deleted")
+            confirm_mistakes(options, collection, filter, "delete")
             count = collection.delete_where(
                 filter, limit=options.limit, batch_size=options.batch_size
             )

@@ -6,7 +6,7 @@ from typing import Any
 
 from velocity.py.api.collection import Collection
 from velocity.py.tools.cli.common.arguments import Parser
-from velocity.py.tools.cli.common.console import print_notice
+from velocity.py.tools.cli.common.console import confirm, print_notice
 from velocity.py.tools.cli.common.literals import parse_object
 from velocity.py.tools.console.hints import hints
 from velocity.py.tools.formats.errors import InputError
@@ -23,6 +23,9 @@ def add_selection(parser: Parser, verb: str) -> None:
         type=int,
         metavar="N",
         help=f"with --filter, {verb} N documents at a time instead of all atomically",
+    )
+    parser.add_argument(
+        "--yes", action="store_true", help="do not ask for confirmation after a warning"
     )
 
 
@@ -53,3 +56,11 @@ def warn_of_mistakes(
     for hint in found:
         print_notice(f"warning: {hint}")
     return bool(found)
+
+
+def confirm_mistakes(
+    options: argparse.Namespace, collection: Collection, filter: Mapping[str, Any], verb: str
+) -> None:
+    """Raise InputError for a write whose filter is likely a mistake, unless it is confirmed."""
+    if warn_of_mistakes(collection, filter) and not options.yes:
+        confirm(f"{verb} the matching documents anyway?", f"{verb}d")

@@ -22,9 +22,9 @@ from velocity.py.tools.cli.common.values import print_result
 from velocity.py.tools.cli.common.writing import collection_to_write, open_for_writing
 from velocity.py.tools.cli.data.selection import (
     add_selection,
+    confirm_mistakes,
     looks_like_filter,
     selected_filter,
-    warn_of_mistakes,
 )
 from velocity.py.tools.formats.errors import InputError
 from velocity.py.tools.formats.json_text import json_type
@@ -90,7 +90,7 @@ def run_update(options: argparse.Namespace) -> int:
             version = target.update(options.id, update, ttl=options.ttl, **shared)
             print_result(options, {"id": options.id, "version": version}, version)
         else:
-            warn_of_mistakes(target, filter)
+            confirm_mistakes(options, target, filter, "update")
             count = target.update_where(
                 filter, update, limit=options.limit, batch_size=options.batch_size, **shared
             )
