@@ -61,7 +61,8 @@ def _reload_grants(
     settings = read_settings(options.config)
     try:
         unknown = settings.keys() - {field.name for field in fields(Config)}
-        Config.from_dict(dict.fromkeys(unknown))  # a misspelt [[access]] must not revoke a grant
+        # A misspelt [[access]] must not revoke a grant.
+        Config.from_dict({"data_dir": ":memory:", **dict.fromkeys(unknown)})
         if not settings.get("access"):
             if (page and page.grants) or (db is not None and owned_backend(db).admin.access):
                 raise ConfigError(
