@@ -845,8 +845,8 @@ cdef class CollectionBase:
         if upsert:
             return self._upsert(id, fields, ttl=ttl, array_filters=array_filters,
                                 consistency=consistency)
+        fields = without_unset(fields)
         if not is_ordinary_update(fields):
-            fields = without_unset(fields)
             check_update(fields, id)
         if has_operators(fields) or array_filters is not None:
             changes = None if array_filters is not None else simple_changes(fields)
