@@ -90,7 +90,7 @@ def test_so_does_a_typed_claim_of_a_client(db, claim, monkeypatch):
     c = db["c"]
     c.update("d", {"done": 1})
     c.rival = lambda: c.update("d", {"n": 0})
-    monkeypatch.setattr(RemoteCollection, "find_one", lambda *_: None)  # it has missed the match
+    monkeypatch.setattr(RemoteCollection, "find_one", lambda *_, sort: None)  # it has missed it
     with velocity.serve(db, "127.0.0.1:0") as server:
         with velocity.connect(*server.addresses, timeout=DEADLINE) as client:
             items = client.collection("c", Item)
