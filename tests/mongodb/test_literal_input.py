@@ -7,6 +7,7 @@ import pytest
 import velocity
 from support.mongodb import TIMEOUT, new_database
 from velocity import QueryError
+from velocity._core.usage import unchecked
 from velocity.py.values.ordering import order_key
 
 VALUES = [
@@ -38,7 +39,7 @@ def both():
         with velocity.open() as embedded:
             pair = db.create_collection("things"), embedded.create_collection("things")
             for each in pair:
-                each.put_many(documents().items())
+                unchecked(each.put_many, documents().items())  # some have another `_id` field
                 each.create_index("v")
             yield pair
 

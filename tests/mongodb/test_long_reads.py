@@ -30,6 +30,7 @@ SCALARS = [
 ]  # fmt: skip
 LISTS = [*SCALARS, [], [], [None], [0, "a"], [1, 2], [True, math.nan]]
 ANY = [*LISTS, b"b", b"aa", {"x": 1}, {"x": "a"}, [[1]], [{"x": 2}, {}]]
+INEXACT = {"$expr": {"$eq": [{"$bitAnd": ["$w", 1]}, 0]}}  # only our engine evaluates it
 
 
 class Cluster:
@@ -128,7 +129,9 @@ def test_resumed_cursors_equal_the_embedded_engine(cluster, db, indexes):
                 for documents in (found, ours.find(**case))
             ]
             assert keys[0] == keys[1], case
-            assert len({d.id for d in found} & {d.id for d in ours.find(case[0])}) == len(found)
+            assert len({d.id for d in found} & {d.id for d in ours.find(case["filter"])}) == len(
+                found
+            )
 
 
 @pytest.mark.parametrize("sort", [None, "x", "-x"])
@@ -172,6 +175,51 @@ def test_limited_sorts_of_all_types_equal_the_embedded_engine(db):
                 assert theirs == ours, (sort, offset)
 
 
+@pytest.mark.parametrize(
+    ("values", "index"),
+    [(SCALARS, ["v"]), (LISTS, ["v"]), (ANY, ["v"]), ([0, 1, None], ["v", "-w"])],
+    ids=["scalars", "lists", "any", "compound"],
+)
+def test_ties_of_all_sizes_equal_the_embedded_engine(cluster, db, request, values, index):
+    random, name = Random(SEED), f"ties{request.node.callspec.id}"
+    weights = [random.choice([1, 1, 4, 30]) for _ in values]
+    with velocity.open() as embedded:
+        ours, theirs = (each.create_collection(name, native_types=True) for each in (embedded, db))
+        for id, value in zip(IDS, random.choices(values, weights, k=200)):
+            ours[id] = {"w": random.randrange(3)} | ({"v": value} if random.randrange(20) else {})
+        theirs.put_many(ours.values())
+        theirs.create_index(index)
+        for _ in range(CASES):
+            case = {
+                "filter": random.choice([{}, {}, {"w": {"$ne": 0}}, {"v": {"$ne": 1}}, INEXACT]),
+                "sort": random.choice(["v", "-v", "-v", ["-v", "w"], ["v", "w"], ["v", "-_id"]]),
+                "limit": random.choice([None, 1, 5, 70]),
+                "offset": random.choice([0, random.randrange(200)]),
+            }
+            wanted = [each.id for each in ours.find(**case)]
+            assert [each.id for each in theirs.find(**case)] == wanted, case
+            found = interrupted(cluster, theirs.cursor(**case, batch_size=20), 120)
+            assert [each.id for each in found] == wanted, case
+
+
+@pytest.mark.parametrize(("offset", "limit"), [(990, 20), (1500, 5), (300, 1200), (999, None)])
+def test_a_page_can_start_and_end_in_large_ties(events, offset, limit):
+    wanted = (IDS[1000:] + IDS[:1000])[offset:][:limit]
+    for read in (events.find, events.cursor):
+        assert [each.id for each in read(sort="-tie", offset=offset, limit=limit)] == wanted
+
+
+@pytest.mark.parametrize(("limit", "most"), [(5, 100), (1001, SIZE + 100)])
+def test_a_later_limit_ends_the_scan_of_an_index_that_is_read_backwards(cluster, db, limit, most):
+    readings = db.create_collection(f"readings{limit}", shard=False)
+    readings.create_index("at")
+    readings.put_many((f"{n:04}", {"at": n // 2}) for n in range(3 * limit + 200))
+    pipeline = [{"$sort": {"at": -1}}, {"$project": {"at": 1}}, {"$limit": limit}]
+    with cluster.examining(most):
+        found = [int(each["_id"]) for each in readings.aggregate(pipeline)]
+    assert found == sorted(range(3 * limit + 200), key=lambda n: -(n // 2))[:limit]
+
+
 def test_a_transaction_counts_only_when_its_total_is_read(cluster, db, events):
     with cluster.examining(100), db.transaction() as tx:
         tx.put("events", "new", {"at": -1})
@@ -182,7 +230,7 @@ def test_a_transaction_counts_only_when_its_total_is_read(cluster, db, events):
         events.delete("new")
 
 
-SORTS = [None, "-_id", "at", "-at", "tie", "-tie", ["o.x", "o.y"]]
+SORTS = [None, "-_id", "at", "-at", "tie", "-tie", ["o.x", "o.y"], ["-o.x", "-o.y"]]
 
 
 @pytest.mark.parametrize("sort", SORTS, ids=str)
@@ -193,7 +241,10 @@ def test_the_first_batch_and_each_resumption_examine_few_documents(cluster, even
     assert cluster.lose_cursors() == 1
     with cluster.examining(2 * SIZE):
         found = [each.id for each in interrupted(cluster, cursor, 200)]
-    assert found == sorted(IDS, reverse=str(sort).startswith("-"))
+    if sort == "-tie":
+        assert found == IDS[1000:] + IDS[:1000]
+    else:
+        assert found == sorted(IDS, reverse="-" in str(sort))
 
 
 def test_deep_pages(cluster, events):

@@ -48,7 +48,7 @@ def jobs(shop):
 
 
 def test_explain_reports_a_query_that_mongodb_runs_alone(jobs):
-    plan = jobs.explain({"n": {"$gte": 100}}, sort=["-n", "-_id"], limit=5, offset=2)
+    plan = jobs.explain({"n": {"$gte": 100}}, sort="-n", limit=5, offset=2)
     assert json.loads(json.dumps(plan)) == plan
     assert (plan["plan"], plan["index"], plan["order"]) == ("index", ["by n"], "index")
     assert plan["reverse"] and plan["covered"] and plan["returned"] == 5
@@ -132,7 +132,7 @@ INDEXED = {
     "alternatives": ({"n": {"$in": [7, 2000]}}, None, "by n"),
     "range": ({"n": {"$gt": 7, "$lte": 900}}, None, "by n"),
     "sort": ({}, "n", "by n"),
-    "descending sort": ({}, ["-n", "-_id"], "by n"),
+    "descending sort": ({}, "-n", "by n"),
     "sort and id": ({}, ["n", "_id"], "by n"),
     "prefix": ({"name": {"$regex": "^job 299"}}, None, "by name"),
     "prefix of a complex pattern": ({"name": {"$regex": r"^job 299\d"}}, None, "by name"),
@@ -140,7 +140,7 @@ INDEXED = {
     "escaped names": ({"_v.~": {"$gte": 2000}}, "_v.~", "by _v.~"),
     "leading field": ({"state": "done"}, None, "queue"),
     "equality and sort": ({"state": "done"}, "-at", "queue"),
-    "merged ranges": ({"state": {"$in": ["new", "done"]}}, "-at", "queue"),
+    "merged ranges": ({"state": {"$in": ["new", "done"]}}, "at", "queue"),
     "times": ({"state": "new", "at": {"$lt": fields(999)["at"]}}, "-at", "queue"),
     "partial": ({"plain": 3}, "at", "partial"),
 }
@@ -196,6 +196,7 @@ TRANSFERS = {
     "$group": (lambda jobs: len(jobs.aggregate([GROUP])), 3, 3),
     "distinct": (lambda jobs: jobs.distinct("plain"), list(range(10)), 10),
     "explain": (lambda jobs: jobs.explain(pipeline=[GROUP])["returned"], SIZE, 4),
+    "descending": (lambda jobs: len(jobs.find(sort="-n", limit=5)), 5, 6),
     "our filter": (lambda jobs: jobs.count({"plain": 2, **EVEN}), 300, 300),
     "our filter and a limit": (lambda jobs: len(jobs.find(EVEN, sort="n", limit=5)), 5, 500),
 }

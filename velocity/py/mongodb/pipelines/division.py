@@ -20,13 +20,22 @@ from velocity.py.mongodb.pipelines.plans import Environment, Plan
 from velocity.py.mongodb.pipelines.rows import InexactError
 from velocity.py.mongodb.reads.cursors import repeating
 from velocity.py.mongodb.reads.queries import Query
-from velocity.py.mongodb.reads.sorts import is_partly_indexed
+from velocity.py.mongodb.reads.sorts import indexed_prefix
 from velocity.py.mongodb.reads.source import Source
 
 if TYPE_CHECKING:
     from velocity.py.api.reads.aggregation import PipelineInput, PushedDown
 
 _BLOCKING = GROUPING | {"$sort", "$sample", "$facet"}  # they read all of their input
+_ONE_TO_ONE = {
+    "$project",
+    "$set",
+    "$addFields",
+    "$unset",
+    "$replaceRoot",
+    "$replaceWith",
+    "$lookup",
+}
 _FEW = 1000  # rows that may be computed although the caller might not read them
 
 _INEXACT = (
@@ -61,15 +70,16 @@ class Division:
 
     def run(self) -> PushedDown | None:
         """Return None if all stages are left to the client."""
-        query = self._query
-        is_short = query.limit is not None and query.limit <= _FEW
-        if is_short and is_partly_indexed(
-            ending_with_id(query.order), query.stored_filter, query.source.definition
-        ):
-            return None  # unlike a pipeline, the query need not sort all matches
+        query, head = self._query, []
+        order, reach = ending_with_id(query.order), _reach(self._steps, query.limit)
+        if reach and indexed_prefix(order, query.stored_filter, query.source.definition):
+            if reach <= _FEW:  # unlike a pipeline, a query need not sort all matches (ties.py)
+                self._input.limit = reach
+                return None
+            head = query.head(query.skip + reach)
         most, rows, cause = len(self._steps), None, None
         while most and rows is None:
-            plan = Plan(self._query, self._steps, self._environment, most)
+            plan = Plan(self._query, self._steps, self._environment, most, head)
             if plan.obstacle:
                 remedy = "Reduce the input with $match, $group or $limit before that stage"
                 cause = f"MongoDB cannot evaluate {plan.obstacle} as VelocityDB does", remedy
@@ -120,6 +130,19 @@ def _may_stop(names: Sequence[str], is_lazy: bool) -> bool:
     """Whether stages, or else their reader, may need only the start of their input."""
     deciding = (name == "$limit" for name in names if name == "$limit" or name in _BLOCKING)
     return next(deciding, is_lazy)
+
+
+def _reach(steps: Sequence[Step], limit: int | None) -> int | None:
+    """Return how many documents the stages read at most from a query with a limit, if known."""
+    skipped = 0
+    for name, spec in steps:
+        if name == "$limit":
+            return min(skipped + int(spec), limit or skipped + int(spec))
+        if name == "$skip":
+            skipped += int(spec)
+        elif name not in _ONE_TO_ONE:
+            break
+    return limit
 
 
 def _after_first_group(steps: Sequence[Step]) -> int:

@@ -47,6 +47,8 @@ class Environment(NamedTuple):
 class Plan:
     """Translates as many steps after a query as possible, up to `most`.
 
+    `head` has further conditions, which all documents that the steps need satisfy.
+
     Attributes:
         length: The number of those steps. If it is 0, the plan cannot run.
         obstacle: What the next step has that cannot be translated.
@@ -54,9 +56,15 @@ class Plan:
     """
 
     def __init__(
-        self, query: Query, steps: Sequence[Step], environment: Environment, most: int
+        self,
+        query: Query,
+        steps: Sequence[Step],
+        environment: Environment,
+        most: int,
+        head: Sequence[Stored] = (),
     ) -> None:
         self._query, self._steps, self._environment = query, steps, environment
+        self._head = head
         self.obstacle: str | None = None
         self.received = 0
         try:
@@ -73,7 +81,7 @@ class Plan:
         native_types, now, find, is_ordered = self._environment
         self.flow = Flow(self._query, Translator(OPERATORS, native_types, now), find)
         self.length = 0
-        selection.start(self.flow)
+        selection.start(self.flow, self._head)
         for at in range(len(steps)):
             add_step(self.flow, steps, at, is_ordered)
             self.length += 1

@@ -1,6 +1,6 @@
 """The stages that select and order rows: $match, $sort, $sample and the query of the source."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import date
 from typing import Any
 
@@ -24,12 +24,13 @@ from velocity.py.mongodb.reads.sorts import stored_order, with_tie_breakers
 _COMPARISONS = ("$eq", "$gt", "$gte", "$lt", "$lte")
 
 
-def start(flow: Flow) -> None:
+def start(flow: Flow, head: Sequence[Stored]) -> None:
     """Select the documents of the query, with the indexes that `find` would use."""
     query = flow.query
     definition = query.source.definition
     stored = _exact(translate_for_indexes(definition, query.filter, query.order, _condition(flow)))
-    flow.match(stored | unexpired(flow.query.source.now()))
+    live = stored | unexpired(query.source.now())
+    flow.match({"$and": [live, *head]} if head else live)
     _fence_conditions(flow, query.filter)
     if query.order:
         sort(flow, dict(query.order))

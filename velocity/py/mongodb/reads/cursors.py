@@ -54,9 +54,9 @@ def results(source: Source, paths: Iterable[str], start: Start) -> Generator[Sto
 
 
 def drained(
-    source: Source, start: Callable[[], Opened], resumable: bool = False
+    source: Source, start: Callable[[], Opened], resumable: bool = False, first: int = AT_ONCE
 ) -> Generator[Stored]:
-    """Open a cursor, and yield its documents.
+    """Open a cursor, and yield its documents. `first` is the size of its first reply.
 
     The driver waits for the cursor's server, even if another has taken over. A `resumable` read
     raises UnavailableError instead.
@@ -65,7 +65,7 @@ def drained(
         cursor = start()
     try:
         with source.query():
-            some = list(islice(cursor, AT_ONCE))
+            some = list(islice(cursor, min(first, AT_ONCE)))
         source.confirm()  # a later drop fails the cursor
         if cursor.cursor_id:
             source.settle(even_unsharded=True)

@@ -12,6 +12,7 @@ from velocity.py.mongodb.layout import Stored
 from velocity.py.mongodb.reads.plans import plan_of, shards_of, stages_of
 from velocity.py.mongodb.reads.queries import Query
 from velocity.py.mongodb.reads.sorts import stored_order
+from velocity.py.mongodb.reads.ties import Request
 
 _ID_INDEXES = ("_id_", "_id_hashed")
 _ACCESS = {
@@ -26,7 +27,8 @@ _ACCESS = {
 def explain(query: Query) -> dict[str, Any]:
     """Run a query, and then let MongoDB explain its part. The report has only JSON values."""
     returned, received = _run(query)
-    reply = _explained(query)
+    replies = (_explained(query, *each) for each in query.sent or [([], query.request)])
+    reply = max(replies, key=lambda each: each["executionStats"]["totalDocsExamined"])
     statistics, shards, stages = reply["executionStats"], shards_of(reply), stages_of(reply)
     kinds = list(dict.fromkeys(stage["stage"] for stage in stages))
     scans = [stage for stage in stages if stage.get("indexName") not in (None, *_ID_INDEXES)]
@@ -89,11 +91,11 @@ def _engine_part(query: Query) -> dict[str, Any]:
     }
 
 
-def _explained(query: Query) -> Stored:
-    source, request = query.source, query.request
+def _explained(query: Query, conditions: list[Stored], request: Request) -> Stored:
+    source = query.source
     command: Stored = {"find": source.definition.stored_name, "allowDiskUse": True}
     command |= {"sort": dict(stored_order(request.order)), "skip": request.skip}
-    command["filter"] = request.filter(query.stored_filter)
+    command["filter"] = query.with_conditions(conditions)
     if query.limit is not None:  # our engine may have stopped the cursor
         command["limit"] = request.limit or query.received + 1
     return plan_of(source, command, "executionStats")

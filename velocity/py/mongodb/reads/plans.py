@@ -1,10 +1,11 @@
 """Reads MongoDB's query plans."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from bson import CodecOptions, DatetimeConversion
 
 from velocity.py.language.arguments import Sort
+from velocity.py.language.id_field import ID
 from velocity.py.mongodb.client.errors import RejectedError
 from velocity.py.mongodb.layout import Stored, has_position
 from velocity.py.mongodb.reads.sorts import is_unsortable, stored_order
@@ -21,10 +22,10 @@ def plan_of(source: Source, command: Stored, verbosity: str) -> Stored:
 
 
 def has_flat_index(source: Source, query: Stored, order: Sort) -> bool:
-    """Whether an index provides the order of a query, and has no keys from lists."""
+    """Whether an index provides the order of a query up to the id, with no key from a list."""
     if not source.definition.indexes or any(has_position(path) for path, _ in order):
         return False
-    sort = dict(stored_order(order))
+    sort = {path: direction for path, direction in stored_order(order) if path != ID}
     command = {"find": source.definition.stored_name, "filter": query, "sort": sort, "limit": 1}
     try:
         stages = stages_of(plan_of(source, command, "queryPlanner"))
@@ -32,9 +33,14 @@ def has_flat_index(source: Source, query: Stored, order: Sort) -> bool:
         if is_unsortable(error):
             return False
         raise
-    if any(each["stage"] == "SORT" or each.get("isMultiKey") for each in stages):
+    if any(each["stage"] == "SORT" or _has_lists(each, sort) for each in stages):
         return False
     return source.state is None or source.state.has_current_indexes(source.definition)
+
+
+def _has_lists(stage: Stored, paths: Iterable[str]) -> bool:
+    lists = stage.get("multiKeyPaths", {})
+    return bool(stage.get("isMultiKey")) and any(lists.get(path, True) for path in paths)
 
 
 def shards_of(reply: Stored) -> list[Stored]:

@@ -7,6 +7,7 @@ One with a list can match again in a later range, because a condition holds for 
 import math
 from collections.abc import Callable, Iterator
 from datetime import date
+from functools import partial
 from typing import Any, NamedTuple
 
 from velocity.py.external.primitives import Record
@@ -25,18 +26,19 @@ _CLASSES: list[Stored] = [
 
 
 class Range(NamedTuple):
-    """Of the matches of `conditions`, those that follow the position and whose key starts with
-    `prefix`. Without a prefix, all of them."""
+    """Of the matches of `conditions`, those whose key starts with `prefix`, which is that of the
+    first `tied` fields. Without a prefix, all of them."""
 
     conditions: list[Stored]
     prefix: bytes | None = None
+    tied: int = 0
 
-    def has(self, record: Record, order: Sort, position: Record | None) -> bool:
-        """`position` is the last record so far, which may be that of an earlier range."""
-        if self.prefix is None or position is None:
+    def has(self, record: Record, order: Sort, after: bytes) -> bool:
+        """The documents up to the key `after` belong to earlier ranges."""
+        if self.prefix is None:
             return True
         key = key_of(record, order)
-        return key.startswith(self.prefix) and key > key_of(position, order)
+        return key.startswith(self.prefix) and key > after
 
 
 def ranges_after(
@@ -46,20 +48,23 @@ def ranges_after(
 
     Args:
         position: A record for which `is_sorted_alike` holds.
-        order: An order that ends with the id.
+        order: If it does not end with the id, the first range includes all ties of the position.
         last_of: Returns the last record with some conditions, or None if that is unknown.
     """
 
     def within(ties: list[Stored]) -> Iterator[Range]:
+        range_of = partial(Range, prefix=key_of(position, order[: len(ties)]), tied=len(ties))
+        if len(ties) == len(order):
+            yield range_of(ties)
+            return
         path, direction = order[len(ties)]
         stored, after = encode_path(path), "$gt" if direction > 0 else "$lt"
         value = value_of(position, path)
-        prefix = key_of(position, order[: len(ties)])
         if path == ID:
-            yield Range([*ties, {ID: {after: value}}], prefix)
+            yield range_of([*ties, {ID: {after: value}}])
             return
         if value == []:  # no condition selects what follows it
-            yield Range(ties, prefix)
+            yield range_of(ties)
             return
         if type(value) is list:
             value = (min if direction > 0 else max)(value, key=order_key)
@@ -69,13 +74,13 @@ def ranges_after(
             equal = {"$or": [equal, *outer_lists(stored)]}
         yield from within([*ties, equal])
         if rank > _NAN:
-            yield Range([*ties, {stored: {after: operand}}], prefix)
+            yield range_of([*ties, {stored: {after: operand}}])
         # No index has bounds for the other classes, and most fields have only one.
         if (last := last_of(ties)) is None or _class_of(value_of(last, path)) != rank:
             passed = _CLASSES[: rank + 1] if direction > 0 else _CLASSES[rank:]
             others = {"$nor": [{stored: each} for each in passed]}
             # A position also matches null if another element of its list is an object.
-            yield Range(ties if has_position(path) else [*ties, others], prefix)
+            yield range_of(ties if has_position(path) else [*ties, others])
 
     return within([])
 

@@ -6,7 +6,7 @@ from contextlib import closing, suppress
 from decimal import Decimal
 from functools import partial
 from itertools import chain, islice
-from typing import Any, NamedTuple
+from typing import Any
 
 from velocity._core.errors import SchemaError
 from velocity._core.filter import Filter
@@ -18,7 +18,7 @@ from velocity.py.language.expressions.sort import sorted_first
 from velocity.py.language.id_field import ID, names_id
 from velocity.py.mongodb.client import transfer
 from velocity.py.mongodb.client.errors import AbortedError, RejectedError
-from velocity.py.mongodb.layout import Stored, encode_path, has_position, unexpired
+from velocity.py.mongodb.layout import Stored, encode_path, encode_value, has_position, unexpired
 from velocity.py.mongodb.reads.cursors import BATCH, reading, repeating, results
 from velocity.py.mongodb.reads.filters import sortable_prefix
 from velocity.py.mongodb.reads.partial_indexes import translate_for_indexes
@@ -35,7 +35,7 @@ from velocity.py.mongodb.reads.sorts import (
     with_tie_breakers,
 )
 from velocity.py.mongodb.reads.source import Source
-from velocity.py.mongodb.reads.ties import head_of
+from velocity.py.mongodb.reads.ties import MisorderedError, OrderedRead, Records, Request
 
 _COUNT_MAX = 1 << 61  # of skip and limit, whose sum must fit in 64 bits
 _SKIPPED_MAX = 100  # documents that the client skips rather than ask for a plan
@@ -53,30 +53,15 @@ def count(source: Source, filter: Mapping[str, Any]) -> int:
     return Query(source, filter).count()
 
 
-class Request(NamedTuple):
-    """The sort, skip and limit that MongoDB applies to the documents of a query."""
-
-    order: Sort = ()
-    skip: int = 0
-    limit: int | None = None
-    head: tuple[Stored, ...] = ()  # see ties.py
-
-    def filter(self, query: Stored) -> Stored:
-        return {"$and": [query, *self.head]} if self.head else query
-
-
-class MisorderedError(Exception):
-    """MongoDB's order of the documents may differ from ours."""
-
-
 class Query:
     """One execution of a query. Raises QueryError if the filter or the order is invalid.
 
     Attributes:
         translation: The part of the filter that MongoDB evaluates.
         projection: The parts of the documents that it sends.
-        request: The last request that was sent.
-        received: The number of documents that were read from its cursor.
+        request: The last request.
+        sent: The conditions and requests of the first and the last query that it took (ties.py).
+        received: The number of documents that were read of its result.
         sorts: Whether our engine has sorted the documents.
     """
 
@@ -97,6 +82,7 @@ class Query:
         self.limit = None if limit is None else min(limit, _COUNT_MAX)
         self.translation = translate_for_indexes(source.definition, filter, order)
         self.request, self.received, self.sorts = Request(), 0, False
+        self.sent: list[tuple[list[Stored], Request]] = []
         self.select(projection or Projection())
 
     def select(self, projection: Projection) -> None:
@@ -178,7 +164,7 @@ class Query:
         """Sort the keys, and then read the result. Return None if it has changed in between."""
         keys = self.keys(order)
         first = repeating(lambda: self._sorted_here(keys._matches(Request()), order))
-        self.request, self.received = keys.request, keys.received
+        self.request, self.sent, self.received = keys.request, keys.sent, keys.received
         found = self.among([each.id for each in first])
         return found if [each.stamp for each in found] == [each.stamp for each in first] else None
 
@@ -271,23 +257,34 @@ class Query:
         return repeating(first) is not None
 
     def _sorted_by_server(self, order: Sort) -> list[Record]:
-        exact, limit = self.translation.exact, self.limit
-        request = short = self.sliced(order, self.order) if exact else Request(order)
-        if limit is not None and "$sampleRate" not in self.filter:
+        if self.translation.exact:
+            return self._page(self.sliced(order, self.order))
+        limit = self.limit
+        if limit is not None and self.translation.query and "$sampleRate" not in self.filter:
             # Most candidates usually match, so a short page does not need a whole reply of them.
-            candidates = self.skip + limit if exact else 2 * (self.skip + limit) + _SPARE
-            if not exact and self.translation.query and candidates < BATCH:
-                short = Request(order, 0, candidates)
-            short = short._replace(head=self.head(order, candidates))
-            if short != request:
-                found = self._page(short)
-                if len(found) == limit or (not short.head and self.received < candidates):
+            candidates = 2 * (self.skip + limit) + _SPARE
+            if candidates < BATCH:
+                found = self._page(Request(order, 0, candidates))
+                if len(found) == limit or self.received < candidates:
                     return found
-        return self._page(request)
+        return self._page(Request(order))
 
-    def head(self, order: Sort, count: int) -> tuple[Stored, ...]:
-        """See `head_of`."""
-        return head_of(self.source, self.stored_filter, order, min(count, _COUNT_MAX))
+    def head(self, count: int) -> list[Stored]:
+        """Return conditions that end the scan of an index after the ties of the first matches."""
+        source, order = self.source, self.order[:1]
+        if not self.translation.exact or source.state is None or count > _COUNT_MAX:
+            return []
+        if not has_flat_index(source, self.stored_filter, order):
+            return []
+        [(path, direction)], keys = order, self.keys(order)
+        found = repeating(lambda: list(keys._found([], Request(order, count - 1, 1))))
+        if not found or not is_sorted_alike(found[0], order):
+            return []
+        # $expr compares across types as an index does, except that a missing field precedes null.
+        if (value := value_of(found[0], path)) is None and direction < 0:
+            return []
+        operands = [f"${encode_path(path)}", {"$literal": encode_value(value)}]
+        return [{"$expr": {"$lte" if direction > 0 else "$gte": operands}}]
 
     def sliced(self, order: Sort, checked: Sort) -> Request:
         """Return the request for an exact filter. `checked` is the part of `order` that matters."""
@@ -372,15 +369,31 @@ class Query:
         return lambda record: matches(record.fields)
 
     def _matches(self, request: Request) -> Generator[Record]:
-        """Send a request, and yield the documents of its cursor that match the whole filter."""
-        self.request, self.received = request, 0
-        source, matches = self.source, self.matcher()
+        """Yield the documents of a request that match the whole filter."""
+        self.request, self.sent, self.received = request, [], 0
+        matches = self.matcher()
+        read = OrderedRead(self.source, self.stored_filter, request, self._found)
+        with closing(read.records() if read.leading else self._found([], request)) as records:
+            for record in records:
+                self.received += 1
+                if matches(record):
+                    yield record
+
+    def with_conditions(self, conditions: list[Stored]) -> Stored:
+        return {"$and": [self.stored_filter, *conditions]} if conditions else self.stored_filter
+
+    def _found(
+        self, conditions: list[Stored], request: Request, keys: Projection | None = None
+    ) -> Records:
+        source, projection = self.source, keys or self.projection
+        if keys is None:
+            self.sent[1:] = [(conditions, request)]
         cursor = results(
             source,
             [*self.translation.query, *(path for path, _ in request.order)],
             lambda documents, options: documents.find(
-                request.filter(self.stored_filter),
-                self.projection.stored,
+                self.with_conditions(conditions),
+                projection.stored,
                 sort=list(stored_order(request.order)) or None,
                 skip=request.skip,
                 limit=request.limit or 0,
@@ -391,10 +404,7 @@ class Query:
             ),
         )
         with closing(cursor):
-            for record in map(self.projection.decode, cursor):
-                self.received += 1
-                if matches(record):
-                    yield record
+            yield from map(projection.decode, cursor)
 
 
 def _listed(names: Iterable[str]) -> str:

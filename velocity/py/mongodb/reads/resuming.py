@@ -5,7 +5,6 @@ cursor, new ones continue after that document, in the same state. If MongoDB's o
 differ from ours, the client sorts the keys of the remaining documents, and then reads them by id.
 """
 
-from collections.abc import Generator
 from contextlib import closing, suppress
 from functools import partial
 from itertools import islice
@@ -19,21 +18,17 @@ from velocity.py.mongodb.layout import Stored
 from velocity.py.mongodb.reads import cursors
 from velocity.py.mongodb.reads.id_table import id_table
 from velocity.py.mongodb.reads.outages import Patience
-from velocity.py.mongodb.reads.positions import Range, ranges_after
 from velocity.py.mongodb.reads.projections import Projection, WidenedError, path_of
-from velocity.py.mongodb.reads.queries import MisorderedError, Query, Request
+from velocity.py.mongodb.reads.queries import Query
 from velocity.py.mongodb.reads.sorts import (
-    is_sorted_alike,
     is_unsortable,
     key_of,
     stored_order,
     up_to_id,
-    value_of,
     with_tie_breakers,
 )
 from velocity.py.mongodb.reads.source import Source
-
-Records = Generator[Record]
+from velocity.py.mongodb.reads.ties import MisorderedError, OrderedRead, Records, Request
 
 _BY_ID: Sort = ((ID, 1),)
 
@@ -107,6 +102,7 @@ class _Walk:
 
     def __init__(self, query: Query, request: Request, batch: int) -> None:
         self._query, self._request, self._order, self._batch = query, request, request.order, batch
+        self._half = batch // 2
         self.position: Record | None = None
         query.projection.require(path_of(path) for path, _ in self._order)
 
@@ -129,57 +125,38 @@ class _Walk:
                 return
 
     def _rest(self) -> Records:
-        wanted = self._query.skip + 2 * self._batch
-        if self.position is None and (head := self._query.head(self._order, wanted)):
-            yield from self._range(Range(list(head)), self._request)
         if self.position is None:
-            count = yield from self._range(Range([]), self._request)
-            if count != self._request.limit:  # otherwise expired documents may have used it up
+            yield from (first := self._read(self._request)).records()
+            if first.left:  # otherwise expired documents may have used up the limit
                 return
-        assert self.position is not None
-        for each in ranges_after(self.position, self._order, self._last_of):
-            yield from self._range(each, Request(self._order))
+        yield from self._read(Request(self._order)).records(self.position)
 
-    def _range(self, range: Range, request: Request) -> Generator[Record, None, int]:
-        """Yield the documents of a range, and return how many were received."""
-        count, order = 0, self._order
-        with closing(self._found(range.conditions, request, self._query.projection)) as records:
-            for record in records:
-                count += 1
-                if not is_sorted_alike(record, order):
-                    raise MisorderedError
-                if range.has(record, order, self.position):
-                    yield record
-        return count
+    def _read(self, request: Request) -> OrderedRead:
+        query = self._query
+        return OrderedRead(query.source, query.stored_filter, request, self._found, self._half)
 
-    def _found(self, conditions: list[Stored], request: Request, projection: Projection) -> Records:
-        source = self._query.source
+    def _found(
+        self, conditions: list[Stored], request: Request, keys: Projection | None
+    ) -> Records:
+        source, projection = self._query.source, keys or self._query.projection
+        # A reply in the order of an index is discarded if it starts with a large tie.
+        first = self._batch if request.order == self._order else self._half
         command = {
             "find": source.definition.stored_name,
-            "filter": {"$and": [self._query.stored_filter, *conditions]},
+            "filter": self._query.with_conditions(conditions),
             "projection": projection.stored or {},
             "sort": dict(stored_order(request.order)),
             "skip": request.skip,
             # A router also fetches the skipped documents in batches of this size.
-            "batchSize": cursors.BATCH if request.skip > cursors.BATCH else self._batch,
+            "batchSize": cursors.BATCH if request.skip > cursors.BATCH else first,
             "allowDiskUse": True,
             **({"limit": request.limit} if request.limit else {}),
         }
         start = partial(cursors.open_cursor, source.documents, command, self._batch)
         try:
-            with closing(cursors.drained(source, start, resumable=True)) as found:
+            with closing(cursors.drained(source, start, resumable=True, first=first)) as found:
                 yield from map(projection.decode, found)
         except (RejectedError, SchemaError) as error:
             if is_unsortable(error):
                 raise MisorderedError from error
             raise
-
-    def _last_of(self, conditions: list[Stored]) -> Record | None:
-        """Return the last document, unless its keys are not all scalars."""
-        order = self._order
-        request = Request(tuple((path, -direction) for path, direction in order), 0, 1)
-        keys = Projection(path_of(path)[:1] for path, _ in order)
-        for last in list(self._found(conditions, request, keys)):
-            if is_sorted_alike(last, order):
-                return None if any(type(value_of(last, p)) is list for p, _ in order) else last
-        return None

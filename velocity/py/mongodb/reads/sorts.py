@@ -46,14 +46,22 @@ def with_tie_breakers(order: Sort, query: Stored, definition: Definition) -> Sor
     return (*order, *rest)[:KEYS_MAX]
 
 
-def is_partly_indexed(order: Sort, query: Stored, definition: Definition) -> bool:
-    """Whether an index provides the first field of an order, and none provides all."""
+def indexed_prefix(order: Sort, query: Stored, definition: Definition) -> Sort:
+    """Return the leading fields that the best index provides, or none if it provides all.
 
-    def is_indexed(keys: Sort) -> bool:
-        return any(any(_remaining(index, keys, query)) for _, index in definition.stored_indexes)
-
+    The order must end with the id, or the result is empty too.
+    """
+    if ID in query or len(order) < 2 or order[-1][0] != ID:
+        return ()
     stored = stored_order(order)
-    return ID not in query and not is_indexed(stored) and is_indexed(stored[:1])
+    choices = (
+        (bounded, length)
+        for _, index in definition.stored_indexes
+        for length in range(1, len(order) + 1)
+        for bounded, _, _ in _remaining(index, stored[:length], query)
+    )
+    _, length = max(choices, default=(0, 0))
+    return order[:length] if length < len(order) else ()
 
 
 def _remaining(index: StoredIndex, order: Sort, query: Stored) -> Iterator[tuple[int, int, Sort]]:

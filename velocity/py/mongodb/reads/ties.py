@@ -1,55 +1,193 @@
-"""Limits a sort of which an index provides only the first field.
+"""Reads in an order of which an index may provide only the leading fields.
 
-MongoDB sorts all matches unless an index provides the whole order. The index tells how far a page
-reaches in that field, and a condition on it then leaves only the page and its ties to sort. If
-the id decides a large tie, the index also tells how far the page reaches among its ids.
+An index that is read backwards does, because ties ascend by id. MongoDB sorts all matches unless an
+index provides the whole order. So it sorts only by those fields, and the client arranges each tie.
+A tie that is large, or that an end of the page cuts, gets its own query. The ranges after it
+follow, as they do when a cursor resumes (positions.py).
 """
 
+import math
+from collections.abc import Callable, Generator
+from contextlib import closing
+from functools import cached_property, partial
+from typing import NamedTuple
+
+from velocity.py.external.primitives import Record
 from velocity.py.language.arguments import Sort
-from velocity.py.language.id_field import ID
 from velocity.py.mongodb.layout import Stored
+from velocity.py.mongodb.reads.cursors import BATCH
 from velocity.py.mongodb.reads.plans import has_flat_index
-from velocity.py.mongodb.reads.sorts import is_partly_indexed, stored_order
+from velocity.py.mongodb.reads.positions import Range, ranges_after
+from velocity.py.mongodb.reads.projections import Projection, path_of
+from velocity.py.mongodb.reads.sorts import (
+    indexed_prefix,
+    is_sorted_alike,
+    key_of,
+    stored_order,
+    value_of,
+)
 from velocity.py.mongodb.reads.source import Source
 
-LARGE_TIE = 200  # documents after the page
-_COUNT = {"$sum": 1}
+
+class Request(NamedTuple):
+    """The sort, skip and limit that MongoDB applies to the documents of a query."""
+
+    order: Sort = ()
+    skip: int = 0
+    limit: int | None = None
 
 
-def head_of(source: Source, query: Stored, order: Sort, count: int) -> tuple[Stored, ...]:
-    """Return the conditions for a start of the order, or none if they would not save work.
+class MisorderedError(Exception):
+    """MongoDB's order of the documents may differ from ours."""
 
-    That start has at least `count` matches, unless they are written meanwhile.
+
+Records = Generator[Record]
+# Sends the query with further conditions, and with another projection unless that is None.
+Find = Callable[[list[Stored], Request, Projection | None], Records]
+
+
+class OrderedRead:
+    """One read of what a request selects from the matches of a stored query.
+
+    The order must end with the id. The first tie of `large` documents gets its own query, and so
+    does each later one of `BATCH`.
+
+    Attributes:
+        leading: See `indexed_prefix`.
+        left: What remains of the limit.
     """
-    if not is_partly_indexed(order, query, source.definition):
-        return ()
-    if not has_flat_index(source, query, order[:1]):
-        return ()
-    path, direction = stored_order(order)[0]
-    keys = _run(source, query, (path, direction), count, LARGE_TIE)
-    # $expr compares across types as an index does, except that a missing field precedes null.
-    if not keys or (keys["first"] is None and direction < 0):
-        return ()
-    key, before = keys["first"], "$lt" if direction > 0 else "$gt"
-    operands = [f"${path}", {"$literal": key}]
-    if order[1][0] == ID and key is not None and (keys["n"], keys["last"]) == (LARGE_TIE, key):
-        tie = {path: {"$eq": key}}
-        if last := _run(source, {"$and": [query, tie]}, order[1], count, 1):
-            ids = {ID: {"$lte" if order[1][1] > 0 else "$gte": last["first"]}}
-            return ({"$or": [{"$expr": {before: operands}}, tie | ids]},)
-    return ({"$expr": {f"{before}e": operands}},)
+
+    def __init__(
+        self, source: Source, query: Stored, request: Request, find: Find, large: int = BATCH
+    ) -> None:
+        self._source, self._query, self._find, self._large = source, query, find, large
+        self._order, self._skip = request.order, request.skip
+        self.leading = indexed_prefix(request.order, query, source.definition)
+        self.left = math.inf if request.limit is None else request.limit
+        self._last: Record | None = None
+        self._tie = b""  # the key of the last tie that got its own query
+
+    def records(self, position: Record | None = None) -> Records:
+        """Yield the documents after a position.
+
+        Raises MisorderedError before a document that could be misplaced.
+        """
+        self._last, ranges, window = position, iter([Range([])]), math.inf
+        if position is not None:
+            ranges = ranges_after(position, self._order, self._last_of)
+        while self.left and (range := next(ranges, None)) is not None:
+            if not self._is_indexed(range):
+                yield from self._sorted(range, self._skip, self.left)
+                continue
+            member = yield from self._arranged(range, min(window, self.left + 1))
+            if member is not None and self.left:
+                self._tie = key_of(member, self.leading)
+                ranges = ranges_after(member, self.leading, self._last_of)
+                size = yield from self._whole(next(ranges), self.left)
+                # After a large tie, the next document probably starts another.
+                self._large, window = BATCH, 1 if size >= BATCH else math.inf
+
+    def _is_indexed(self, range: Range) -> bool:
+        """Without an index, MongoDB would sort the remaining matches again after each large tie."""
+        return range.tied < len(self.leading) and (not self._tie or self._has_flat_index)
+
+    @cached_property
+    def _has_flat_index(self) -> bool:
+        return has_flat_index(self._source, self._query, self.leading)
+
+    def _arranged(self, range: Range, window: float) -> Generator[Record, None, Record | None]:
+        """Yield the small ties that end among the first `window` documents of a range.
+
+        Return a member of the next tie, or None at the end of the range.
+        """
+        behind = min(self._skip, 1)  # this document shows whether the offset cuts a tie
+        request = Request(self.leading, self._skip - behind, _limit(behind + window))
+        tie: list[Record] = []
+        tied_key, received, after = b"", 0, self._after()
+        with closing(self._found(range, request)) as records:
+            for record in records:
+                received += 1
+                if not range.has(record, self._order, after):
+                    continue
+                if (key := key_of(record, self.leading)) != tied_key:
+                    yield from self._small(tie)
+                    tie, tied_key = [], key
+                tie.append(record)
+                if len(tie) == self._large or received == request.limit:
+                    return record
+        yield from self._small(tie)
+        return None
+
+    def _small(self, tie: list[Record]) -> Records:
+        if tie and self._skip:  # one of them precedes the offset
+            if len(tie) > 1:
+                own = next(ranges_after(tie[0], self.leading, self._last_of))
+                yield from self._whole(own, len(tie) - 1)
+            self._skip = 0
+            return
+        if len(tie) > 1:
+            tie.sort(key=partial(key_of, order=self._order))
+        for self._last in tie:
+            self.left -= 1
+            yield self._last
+
+    def _whole(self, tie: Range, count: float) -> Generator[Record, None, int]:
+        """Yield up to `count` documents of a tie that follow the offset. Return their number."""
+        skip, self._skip = self._skip and self._skipped(tie), 0
+        return (yield from self._sorted(tie, skip, count))
+
+    def _skipped(self, tie: Range) -> int:
+        """Return how many matches of a tie's conditions precede the offset."""
+        source = self._source
+        pipeline: list[Stored] = [
+            {"$match": self._query},
+            {"$sort": dict(stored_order(self.leading))},
+            {"$limit": self._skip},
+            {"$match": {"$and": [{}, *tie.conditions]}},
+            {"$count": "n"},
+        ]
+        with source.query():
+            rows = source.documents.aggregate(pipeline, source.session, allowDiskUse=True)
+            return sum(each["n"] for each in rows)
+
+    def _sorted(self, range: Range, skip: int, count: float) -> Generator[Record, None, int]:
+        """Yield up to `count` documents of a range, as MongoDB sorts them. Return their number."""
+        given = 0
+        for limit in (_limit(count), None):  # lists with other keys can use up the limit
+            received, after = 0, self._after()
+            with closing(self._found(range, Request(self._order, skip, limit))) as records:
+                for record in records:
+                    received += 1
+                    if range.has(record, self._order, after):
+                        self._last, self.left, given = record, self.left - 1, given + 1
+                        yield record
+                        if given == count:
+                            return given
+            if received != limit:
+                break
+        return given
+
+    def _after(self) -> bytes:
+        """Return a key that precedes exactly the documents that remain."""
+        return max(self._tie, b"" if self._last is None else key_of(self._last, self._order))
+
+    def _found(self, range: Range, request: Request) -> Records:
+        with closing(self._find(range.conditions, request, None)) as records:
+            for record in records:
+                if not is_sorted_alike(record, self._order):
+                    raise MisorderedError
+                yield record
+
+    def _last_of(self, ties: list[Stored]) -> Record | None:
+        """Return the last document by the field after `ties`, unless a key is not a scalar."""
+        order = self._order[: len(ties) + 1]
+        request = Request(tuple((path, -direction) for path, direction in order), 0, 1)
+        keys = Projection(path_of(path)[:1] for path, _ in order)
+        for last in list(self._find(ties, request, keys)):
+            if is_sorted_alike(last, order):
+                return None if any(type(value_of(last, p)) is list for p, _ in order) else last
+        return None
 
 
-def _run(source: Source, query: Stored, by: tuple[str, int], start: int, n: int) -> Stored | None:
-    """Return the `first` and `last` key of `n` matches in an order. `start` counts from 1."""
-    path, direction = by
-    pipeline: list[Stored] = [
-        {"$match": query},
-        {"$sort": {path: int(direction)}},
-        {"$skip": start - 1},
-        {"$limit": n},
-        {"$project": {ID: 0, "key": {"$ifNull": [f"${path}", None]}}},
-        {"$group": {ID: None, "first": {"$first": "$key"}, "last": {"$last": "$key"}, "n": _COUNT}},
-    ]
-    with source.query():
-        return next(iter(source.documents.aggregate(pipeline, source.session)), None)
+def _limit(count: float) -> int | None:
+    return None if count == math.inf else int(count)
