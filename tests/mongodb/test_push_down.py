@@ -7,7 +7,7 @@ import pytest
 
 import velocity
 from support.mongodb import TIMEOUT, new_database
-from support.mongodb_traffic import received
+from support.mongodb_traffic import exchanged, received
 from velocity import ConfigError, QueryError, Schema
 
 SIZE = 3000
@@ -185,7 +185,7 @@ def test_an_index_that_is_read_backwards_limits_a_large_tie(jobs):
 GROUP = {"$group": {"_id": "$state", "n": {"$avg": "$n"}, "last": {"$max": "$at"}}}
 TRANSFERS = {
     "limit": (lambda jobs: len(jobs.find(limit=5)), 5, 6),
-    "offset": (lambda jobs: len(jobs.find({"plain": 1}, sort="-name", limit=5, offset=200)), 5, 7),
+    "offset": (lambda jobs: len(jobs.find({"plain": 1}, sort="name", limit=5, offset=200)), 5, 6),
     "find_one": (lambda jobs: jobs.find_one(sort="-plain")["plain"], 9, 2),
     "total": (lambda jobs: jobs.find({"plain": 1}, limit=1).total, 300, 3),
     "len": (len, SIZE, 1),
@@ -196,7 +196,6 @@ TRANSFERS = {
     "$group": (lambda jobs: len(jobs.aggregate([GROUP])), 3, 3),
     "distinct": (lambda jobs: jobs.distinct("plain"), list(range(10)), 10),
     "explain": (lambda jobs: jobs.explain(pipeline=[GROUP])["returned"], SIZE, 4),
-    "descending": (lambda jobs: len(jobs.find(sort="-n", limit=5)), 5, 6),
     "our filter": (lambda jobs: jobs.count({"plain": 2, **EVEN}), 300, 300),
     "our filter and a limit": (lambda jobs: len(jobs.find(EVEN, sort="n", limit=5)), 5, 500),
 }
@@ -208,6 +207,16 @@ def test_only_the_result_is_transferred(jobs, name):
     with received() as documents:
         assert call(jobs) == expected
     assert 0 < len(documents) <= most
+
+
+@pytest.mark.parametrize(("offset", "neighbours"), [(0, 1), (200, 2)])
+def test_reading_an_index_backwards_adds_only_the_neighbours_of_a_page(jobs, offset, neighbours):
+    costs = []
+    for sort in ("name", "-name"):
+        with received() as documents, exchanged() as commands:
+            assert len(jobs.find({"plain": 1}, sort=sort, limit=5, offset=offset)) == 5
+        costs.append((len(documents), commands.names))
+    assert costs[1] == (costs[0][0] + neighbours, costs[0][1])
 
 
 def test_lookup_by_an_index_transfers_only_the_matches(jobs):
