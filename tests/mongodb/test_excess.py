@@ -42,7 +42,7 @@ CALLS = {
 
 
 @pytest.mark.parametrize("name", CALLS)
-def test_each_call_is_logged_and_each_line_warns_once(db, name):
+def test_each_call_is_logged_and_each_cause_warns_once(db, name):
     with pytest.warns(PerformanceWarning) as caught:
         for _ in range(2):
             CALLS[name](db["items"])

@@ -32,13 +32,15 @@ def order(n: int) -> dict:
 
 
 @pytest.fixture(scope="module")
-def both():
+def shared_url():
+    with new_database() as url:
+        yield url
+
+
+@pytest.fixture(scope="module")
+def both(shared_url):
     """The embedded engine and MongoDB, which also has expired documents."""
-    with (
-        new_database() as url,
-        velocity.connect(url, timeout=TIMEOUT) as db,
-        velocity.open() as own,
-    ):
+    with velocity.connect(shared_url, timeout=TIMEOUT) as db, velocity.open() as own:
         for each in (own, db):
             orders = each.create_collection("orders", native_types=True)
             orders.put_many((f"{n:04}", order(n)) for n in range(SIZE))
@@ -187,10 +189,11 @@ def test_the_client_gets_only_the_fields_that_it_reads(both, orders, before):
     assert "$stdDevPop" in plan["warning"]
 
 
-def test_a_stage_in_the_client_is_reported(both, orders):
-    with pytest.warns(PerformanceWarning, match=r"1,200 documents.*\$stdDevPop"):
-        orders.aggregate(DEVIATION)
-    assert both[1].slow_queries()[0]["call"] == "aggregate"
+def test_a_stage_in_the_client_is_reported(both, shared_url):
+    with velocity.connect(shared_url, timeout=TIMEOUT) as db:  # a client warns once for each cause
+        with pytest.warns(PerformanceWarning, match=r"1,200 documents.*\$stdDevPop"):
+            db["orders"].aggregate(DEVIATION)
+        assert db.slow_queries()[0]["call"] == "aggregate"
 
 
 def test_a_guard_after_a_group_leaves_the_group_in_mongodb(both, orders):
