@@ -11,6 +11,7 @@ import velocity
 from support.mongodb import TIMEOUT, new_database
 from support.same import same
 from support.waiting import after_expiry
+from velocity._core.usage import unchecked
 
 NEPAL = timezone(timedelta(hours=5, minutes=45))
 AT = datetime(2024, 2, 29, 12, 0, 0, 123457, UTC)
@@ -69,11 +70,11 @@ def random_write(rng, collection):
             ("update", (id, update), {}),
             ("compare_and_swap", (id, expected, some, version, rng.random() < 0.3), ttl),
             ("find_one_and_update", ({"_id": id}, update), ttl),
-            ("find_one_and_update", ({"n": {"$ne": 1}}, update, "-_id"), {}),
+            ("find_one_and_update", ({"n": {"$ne": 1}}, update), {"sort": "-_id"}),
             rng.choice(
                 [
                     ("delete", (id,), {}),
-                    ("find_one_and_delete", ({"n": 1}, "_id"), {}),
+                    ("find_one_and_delete", ({"n": 1},), {"sort": "_id"}),
                     ("put_many", ([(id, some), (IDS[0], fields())],), {}),
                     ("update_where", ({"_id": id}, update), {}),
                     ("update", (id, {"$push": some}), {}),
@@ -93,7 +94,7 @@ def plain(result):
 
 def outcome(collection, name, args, kwargs):
     try:
-        result = plain(getattr(collection, name)(*args, **kwargs))
+        result = plain(unchecked(getattr(collection, name), *args, **kwargs))  # stores any `_id`
     except velocity.VelocityError as error:
         result = repr(error)
     return [result, [plain(each) for each in collection.get_many(IDS)]]
