@@ -180,6 +180,15 @@ def test_an_index_that_is_read_backwards_limits_a_large_tie(jobs):
     jobs.drop_index("by state")
 
 
+@pytest.mark.parametrize("filter", [{}, {"s": {"$in": [0, 1]}}], ids=["null", "merged ranges"])
+def test_the_query_of_a_large_tie_uses_the_index(db, filter):
+    rows = db.create_collection("rows")
+    rows.create_index(["s", "v"] if filter else "v")
+    rows.put_many((f"{n:03}", {"s": n % 3} | ({"v": 1} if filter else {})) for n in range(300))
+    plan = rows.explain(filter, sort="-v", limit=5)
+    assert plan["order"] == "index" and plan["documents_examined"] <= 20, plan
+
+
 # --- traffic ---
 
 GROUP = {"$group": {"_id": "$state", "n": {"$avg": "$n"}, "last": {"$max": "$at"}}}

@@ -277,7 +277,7 @@ class Query:
         if not has_flat_index(source, self.stored_filter, order):
             return []
         [(path, direction)], keys = order, self.keys(order)
-        found = repeating(lambda: list(keys._found([], Request(order, count - 1, 1))))
+        found = repeating(lambda: list(keys._matches(Request(order, count - 1, 1))))
         if not found or not is_sorted_alike(found[0], order):
             return []
         # $expr compares across types as an index does, except that a missing field precedes null.
@@ -390,7 +390,7 @@ class Query:
             self.sent[1:] = [(conditions, request)]
         cursor = results(
             source,
-            [*self.translation.query, *(path for path, _ in request.order)],
+            [*self.translation.query, *(path for path, _ in self.request.order)],
             lambda documents, options: documents.find(
                 self.with_conditions(conditions),
                 projection.stored,

@@ -140,7 +140,7 @@ class _Walk:
     ) -> Records:
         source, projection = self._query.source, keys or self._query.projection
         # A reply in the order of an index is discarded if it starts with a large tie.
-        first = self._batch if request.order == self._order else self._half
+        first = self._batch if request.order[-1][0] == ID else self._half
         command = {
             "find": source.definition.stored_name,
             "filter": self._query.with_conditions(conditions),

@@ -77,7 +77,7 @@ class OrderedRead:
             ranges = ranges_after(position, self._order, self._last_of)
         while self.left and (range := next(ranges, None)) is not None:
             if not self._is_indexed(range):
-                yield from self._sorted(range, self._skip, self.left)
+                yield from self._sorted(range, self._order, self._skip, self.left)
                 continue
             member = yield from self._arranged(range, min(window, self.left + 1))
             if member is not None and self.left:
@@ -134,7 +134,10 @@ class OrderedRead:
     def _whole(self, tie: Range, count: float) -> Generator[Record, None, int]:
         """Yield up to `count` documents of a tie that follow the offset. Return their number."""
         skip, self._skip = self._skip and self._skipped(tie), 0
-        return (yield from self._sorted(tie, skip, count))
+        # For null or $in, MongoDB uses an index only if the sort omits the tied fields. They put
+        # the lists that `skip` includes first.
+        order = self._order if skip else self._order[tie.tied :]
+        return (yield from self._sorted(tie, order, skip, count))
 
     def _skipped(self, tie: Range) -> int:
         """Return how many matches of a tie's conditions precede the offset."""
@@ -150,12 +153,14 @@ class OrderedRead:
             rows = source.documents.aggregate(pipeline, source.session, allowDiskUse=True)
             return sum(each["n"] for each in rows)
 
-    def _sorted(self, range: Range, skip: int, count: float) -> Generator[Record, None, int]:
+    def _sorted(
+        self, range: Range, order: Sort, skip: int, count: float
+    ) -> Generator[Record, None, int]:
         """Yield up to `count` documents of a range, as MongoDB sorts them. Return their number."""
         given = 0
         for limit in (_limit(count), None):  # lists with other keys can use up the limit
             received, after = 0, self._after()
-            with closing(self._found(range, Request(self._order, skip, limit))) as records:
+            with closing(self._found(range, Request(order, skip, limit))) as records:
                 for record in records:
                     received += 1
                     if range.has(record, self._order, after):
