@@ -506,8 +506,47 @@ class QueryResult(list[Document]):
     def _set_staleness(self, seconds: float) -> None: ...
     def _repr_html_(self) -> str: ...
 
-def needs_review(handle: Any, query: Any) -> bool:
-    """Make the checks that need only a filter or a pipeline. Return whether others remain."""
+class Findings:
+    """What the usage checks know of a collection. A handle shares it with its views and proxies."""
+
+    may_be_strict: bool  # whether its calls need the checks of py/api/checks/strict.py
+    converting: set[str]  # the fields for which the schema converts strings
+    passed: set[Any]  # the paths, operands and checks that need no review
+
+class CallChecks:
+    """The usage checks of a method of a collection, whose positional parameters have `names`."""
+
+    query: str | None  # the name of its filter or pipeline
+
+    def __init__(
+        self, method: Any, names: tuple[str, ...], of_arguments: Callable[..., None] | None
+    ) -> None: ...
+    def by_name(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]: ...
+    def apply(
+        self, handle: Any, args: tuple[Any, ...], kwargs: dict[str, Any], may_wait: bool = True
+    ) -> tuple[Any, ...]:
+        """Check a call. Return the `args` to pass on, and update `kwargs`.
+
+        Raises WouldBlock if that takes a read, and the call may not wait or has an inline handle.
+        """
+
+class OperationChecks:
+    """Like CallChecks, for a method of a database that takes operations or comparisons."""
+
+    def __init__(self, of_paths: Callable[[Any, Any, Any, bool], Any]) -> None: ...
+    def apply(
+        self, db: Any, args: tuple[Any, ...], kwargs: dict[str, Any], may_wait: bool = True
+    ) -> tuple[Any, ...]: ...
+
+def checked_query(handle: Any, query: Any, may_wait: bool = True) -> Any:
+    """Return a filter or a pipeline with the operands that the schema converts, or reject it."""
+
+def check_paths(
+    handle: Any, filter: Any, sort: Any, fields: Any, update: Any, may_wait: bool = True
+) -> int:
+    """Reject the paths that a strict schema lacks."""
+
+def has_joins(stages: Sequence[Any]) -> bool: ...
 
 ASSIGNING_OPERATORS: frozenset[str]
 
@@ -828,17 +867,8 @@ def check_swap(
 def checked_pair[T](collection: str, pair: T) -> T:
     """Check an item of put_many, and return it."""
 
-def check_put(
-    collection: str, id: object = None, fields: object = None, *_: object, **options: object
-) -> None:
-    """Check the arguments of put."""
-
-def check_put_many(collection: str, pairs: object = None, *_: object, **options: object) -> None:
-    """Check the arguments of put_many, unless the pairs are lazy."""
-
-def checked_operation[T](operation: T, with_checked_filter: Callable[[T], T]) -> T:
-    """Check a BatchOperation or a comparison. Return it, or if its filter has doubtful operands,
-    the result of the function."""
+def check_pairs(collection: str, pairs: object) -> None:
+    """Check the items of put_many, unless they are lazy."""
 
 def as_parts[T](collection: str, fields: object, found: T) -> T:
     """Return a query's document or result. If `fields` has projected it, mark it as partial."""

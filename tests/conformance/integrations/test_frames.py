@@ -125,8 +125,11 @@ def test_another_write_between_two_batches_is_not_a_repeated_id():
         assert items["b"].fields == {}
 
 
-def test_generated_ids_do_not_hide_a_column(db):
+def test_other_ids_do_not_hide_a_column(db):
     items = db.create_collection("items")
-    with pytest.raises(velocity.SchemaError, match="no query could find the column '_id'"):
-        items.put_arrow(pa.table({"_id": ["a"]}), auto_id=True)
+    table = pa.table({"_id": ["a", "b"], "sku": ["a", "c"]})
+    for row, options in (1, {"auto_id": True}), (2, {"id_field": "sku"}):
+        with pytest.raises(velocity.SchemaError, match=f"row {row}, the column '_id' must have"):
+            items.put_arrow(table, **options)
     assert not len(items)
+    assert items.put_arrow(table.slice(0, 1), id_field="sku") == 1

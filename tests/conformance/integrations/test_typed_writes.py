@@ -190,6 +190,9 @@ def test_patch_model_in_other_calls(db, tasks):
         tasks.put("a", STORED)
         write()
         assert tasks["a"] == STORED.model_copy(update={"title": "new"})
+    for id, update in ("b", patch), ("c", {"$set": patch}):
+        tasks.untyped.update(id, update, upsert=True)
+        assert tasks.untyped[id].fields == {"title": "new"}
 
 
 @atomic

@@ -269,11 +269,3 @@ def test_asyncio(store):
             return hit.id
 
     assert run_async(main()) == "fox"
-
-
-def test_only_a_request_without_a_limit_has_ten_hits():
-    with velocity.open() as db, velocity.serve(db, "127.0.0.1:0") as server:
-        declare(db.create_collection("articles")).add_many([{"title": "fox"}] * 11)
-        with velocity.connect(*server.addresses) as client:
-            assert len(client["articles"].search("fox")) == 11
-            assert len(client._backend.call("search", client["articles"], "fox")) == 10

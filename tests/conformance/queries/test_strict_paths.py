@@ -11,6 +11,7 @@ pytestmark = pytest.mark.needs("atomic")
 
 ADMIN = {"role": "admin", "tags": []}
 OTHERS = {"rol": {"$ne": "admin"}}
+UNSET = {"$unset": {"rol": ""}}
 READS = [
     lambda c: c.count(OTHERS),
     lambda c: c.find({"$or": [{"role": "admin"}, {"rol.name": 1}]}),
@@ -25,7 +26,7 @@ WRITES = [
     lambda c: c.update_where(OTHERS, {"role": "guest"}),
     lambda c: c.find_one_and_delete({}, sort="rol"),
     lambda c: c.find_one_and_update(OTHERS, {"role": "guest"}),
-    lambda c: c.update("a", {"$unset": {"rol": ""}}),
+    lambda c: c.update("a", UNSET),
     lambda c: c.update("a", [{"$set": {"role": "$rol"}}]),
 ]
 
@@ -63,11 +64,23 @@ def test_an_export(db, tmp_path):
 
 @pytest.mark.needs("queries_in_transactions")
 def test_a_transaction_and_a_batch(db):
-    with rejected():
-        db.run_transaction(lambda tx: tx.find("c", OTHERS))
-    with rejected():
-        db.batch([BatchOperation("delete", "c", filter=OTHERS)])
-    assert "a" in db["c"]
+    for call in (
+        lambda tx: tx.find("c", OTHERS),
+        lambda tx: tx.find_one("c", OTHERS),
+        lambda tx: tx.count("c", OTHERS),
+        lambda tx: tx.put("c", "b", ADMIN) and tx.find("c", fields=["rol"]),
+        lambda tx: tx.update("c", "a", UNSET),
+    ):
+        with rejected():
+            db.run_transaction(call)
+    for operation in (
+        BatchOperation("delete", "c", filter=OTHERS),
+        BatchOperation("update", "c", "a", UNSET),
+        BatchOperation("update", "c", fields=UNSET, filter={}),
+    ):
+        with rejected():
+            db.batch([operation])
+    assert [(each.id, each.version) for each in db["c"].scan()] == [("a", 1)]
 
 
 @pytest.mark.needs("snapshots")

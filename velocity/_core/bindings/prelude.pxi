@@ -27,13 +27,14 @@ import math
 from datetime import datetime, timedelta
 import os
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
+from functools import partial
 
+cdef object AnyTies, is_checked  # in C variables, because every query reads them
 from velocity._core.arguments import AnyTies, as_object, each, has_id_order, name_bytes
 from velocity._core.foreign import plain, showing_id
 from velocity._core.reprs import lazy_repr, query_result_repr
 from velocity._core.suggestions import similar
-cdef object is_checked
 from velocity._core.usage import check_ids, check_offset, is_checked, misplaced_arguments, reject
 from velocity._core.errors import (
     HANDLES_KEEP_OPEN, NOTHING_CHANGED, BackupError, ConfigError, ConflictError, CorruptionError,

@@ -33,8 +33,9 @@ VEL_INLINE bool is_sequence(PyObject *value) {
 }
 
 VEL_INLINE bool is_named(PyObject *name, const char *operator) {
-    return PyUnicode_GET_LENGTH(name) && PyUnicode_READ_CHAR(name, 0) == '$' &&
-           !PyUnicode_CompareWithASCIIString(name, operator);
+    size_t size = strlen(operator);
+    return (size_t)PyUnicode_GET_LENGTH(name) == size && PyUnicode_IS_ASCII(name) &&
+           !memcmp(PyUnicode_DATA(name), operator, size);
 }
 
 /* Takes the reference. If that is NULL, it clears the exception: the general path reports it. */

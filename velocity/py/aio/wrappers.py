@@ -23,16 +23,8 @@ from velocity.py.aio.claims import uninterrupted_claim
 from velocity.py.aio.cursor import AsyncCursor
 from velocity.py.aio.watch import AsyncWatch, WatchOpening
 from velocity.py.api.call_forms import is_plain
-from velocity.py.api.checks.arguments import CHECKS
-from velocity.py.api.checks.usage import (
-    QUERIES,
-    WITH_PATHS,
-    check_paths_of_call,
-    checked_call,
-    checked_operations,
-)
 from velocity.py.api.collection import Collection
-from velocity.py.api.methods import METHODS, method_names
+from velocity.py.api.methods import CALL_CHECKS, METHODS, OPERATION_CHECKS, method_names
 from velocity.py.api.reads.cursor import Cursor
 from velocity.py.api.reads.watch import Watch
 from velocity.py.api.signatures import ByName, method_signature
@@ -134,24 +126,21 @@ def copy_metadata[F: Callable[..., Any]](call: F, method: Any) -> F:
     return call
 
 
-def _checked_arguments(
-    sync: Any, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]
-) -> tuple[Any, ...] | None:
-    """Make the checks of the synchronous method, for a call that is sent instead. Return `args`,
-    or None if they need a read."""
+def _sent(
+    runner: Runner, sync: Any, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]
+) -> Awaitable[Any] | None:
+    """Check a call as the synchronous method would, and send it. None if it needs a thread."""
     try:
-        if name in CHECKS and isinstance(sync, Collection):
-            CHECKS[name](sync.name, *args, **kwargs)
-        if name in WITH_PATHS and isinstance(sync, Collection):
-            check_paths_of_call(sync, name, args, kwargs, may_wait=False)
-        if name in QUERIES and isinstance(sync, Collection):
-            return checked_call(sync, name, args, kwargs, may_wait=False)
-        if name in _TAKE_OPERATIONS:
-            for each in (*args, *kwargs.values()):
-                checked_operations(sync, each, may_wait=False)
+        if name in CALL_CHECKS and isinstance(sync, Collection):
+            args = CALL_CHECKS[name].apply(sync, args, kwargs, False)
+        elif name in _TAKE_OPERATIONS:
+            args = OPERATION_CHECKS.apply(sync, args, kwargs, False)
     except WouldBlock:
         return None
-    return args
+    sent = runner.send(sync, name, args, kwargs)
+    if sent is None or "fields" not in kwargs:
+        return sent
+    return _projected(sent, sync.name, kwargs["fields"])
 
 
 async def _projected(sent: Awaitable[Any], collection: str, fields: Any) -> Any:
@@ -171,10 +160,9 @@ def _run(
         not runner.barriers
         and (name not in _HAVE_FORMS or is_plain(name, args, kwargs))
         and not (own_blocks() and _may_write(name, args, kwargs))  # the blocking call checks that
+        and (sent := _sent(runner, sync, name, args, kwargs.copy())) is not None
     ):
-        checked = _checked_arguments(sync, name, args, kwargs)
-        if checked is not None and (sent := runner.send(sync, name, checked, kwargs)) is not None:
-            return _projected(sent, sync.name, kwargs["fields"]) if "fields" in kwargs else sent
+        return sent
     run = runner.wait_or_stop if name in METHODS and METHODS[name].bounded else runner.wait
     return run(getattr(sync, name), *args, **kwargs)
 

@@ -1,6 +1,6 @@
 """Forms of calls that a handle rewrites as plainer ones, before its backend sees them.
 
-`upsert`, patches, mappings of documents and `batch_size` are implemented once, for all backends.
+`upsert`, mappings of documents and `batch_size` are thus implemented once, for all backends.
 """
 
 from __future__ import annotations
@@ -10,12 +10,10 @@ from contextlib import suppress
 from functools import partial, wraps
 from typing import TYPE_CHECKING, Any
 
-from velocity._core.engine import check_write, checked_pair, without_unset
+from velocity._core.engine import checked_pair, without_unset
 from velocity._core.errors import DuplicateKeyError, NotFoundError
 from velocity._core.limits import within
-from velocity.py.api.checks.arguments import CHECKS
-from velocity.py.api.checks.usage import WITH_PATHS, check_paths_of_call, checked_call
-from velocity.py.api.methods import Access, Target, method_names
+from velocity.py.api.methods import CALL_CHECKS, Access, Target, method_names
 from velocity.py.language.id_field import ID
 from velocity.py.runtime.deferred import Deferred
 
@@ -28,14 +26,11 @@ else:
 
 _TAKE_PAIRS = method_names(by_id="many", access=Access.WRITE, removes=False)
 _DEFINITIONS = method_names(target=Target.COLLECTION, changes_catalog=True)
-_UPDATES = method_names(_takes_update=True)
 
 
 def is_plain(name: str, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> bool:
     """Whether a call of a collection's method can be sent as it is."""
     if name in _DEFINITIONS:  # see DefinitionChanges
-        return False
-    if name in _UPDATES and (len(args) < 2 or without_unset(args[1]) is not args[1]):
         return False
     if name == "update":
         return "upsert" not in kwargs
@@ -60,23 +55,6 @@ def takes_pairs[**P, T](method: Callable[P, T]) -> Callable[P, T]:
     return wrapper
 
 
-def accepts_patch[**P, T](method: Callable[P, T]) -> Callable[P, T]:
-    """Reduce an update that is a pydantic instance to the fields that were set in it."""
-    run: Callable[..., T] = method
-    keyword = WITH_PATHS[method.__name__][1]
-
-    @wraps(method)
-    def call(*args: Any, **kwargs: Any) -> T:
-        if len(args) > 2:
-            if (update := without_unset(args[2])) is not args[2]:
-                args = *args[:2], update, *args[3:]
-        elif keyword in kwargs:
-            kwargs[keyword] = without_unset(kwargs[keyword])
-        return run(*args, **kwargs)
-
-    return call
-
-
 def accepts_batch_size[**P](method: Callable[P, int]) -> Callable[P, int]:
     """Implement the `batch_size` argument of a write by filter, which does not receive it."""
     run: Callable[..., int] = method
@@ -87,10 +65,7 @@ def accepts_batch_size[**P](method: Callable[P, int]) -> Callable[P, int]:
         if kwargs.get("batch_size") is None:
             kwargs.pop("batch_size", None)
             return run(collection, *args, **kwargs)
-        check_write(collection)
-        CHECKS[name](collection.name, *args, **kwargs)
-        check_paths_of_call(collection, name, args, kwargs)
-        args = checked_call(collection, name, args, kwargs)
+        args = CALL_CHECKS[name].apply(collection, args, kwargs)
         return within(kwargs.pop("timeout", None), collection._in_batches, name, args, kwargs)
 
     wrapper: Callable[..., int] = call
@@ -115,7 +90,7 @@ def upsert_by_id(
     """Update a document or else insert it. Exactly one of these steps takes effect."""
     with suppress(NotFoundError):  # the insert reports a dropped collection
         return collection.update(id, fields, array_filters=array_filters, **options)
-    update = filtered_writes.CompiledUpdate(collection, fields, None, array_filters)
+    update = filtered_writes.CompiledUpdate(collection, without_unset(fields), None, array_filters)
     with collection._attempts("update") as attempts:
         while attempts.begin():
             with suppress(DuplicateKeyError):

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Set
+from collections.abc import Callable, Mapping
 from functools import partial
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
+from velocity._core.engine import Findings
 from velocity._core.errors import (
     ConfigError,
     NotFoundError,
@@ -44,6 +45,7 @@ class CollectionHandle(Collection):
     ) -> None:
         self._backend = backend
         self._identity = name, number, level, native_types
+        self._findings = Findings()
 
     def __reduce__(self) -> Any:
         raise TypeError(
@@ -84,7 +86,7 @@ class ProxyCollection(CollectionHandle):
 
     def __init__(self, inner: Collection, around: Callable[[Call], Any]) -> None:
         super().__init__(inner._backend, inner.name, inner._number)
-        self._inner, self._around = inner, around
+        self._inner, self._around, self._findings = inner, around, inner._findings
 
     @property
     def _level(self) -> int:
@@ -98,24 +100,8 @@ class ProxyCollection(CollectionHandle):
     def _stale(self) -> bool:
         return self._inner._stale
 
-    @property
-    def _may_be_strict(self) -> bool:
-        return self._inner._may_be_strict
-
-    @_may_be_strict.setter
-    def _may_be_strict(self, value: bool) -> None:
-        self._inner._may_be_strict = value
-
     def _known_schema(self) -> Schema | None:
         return self._inner._known_schema()
-
-    @property
-    def _converting(self) -> Set[str]:
-        return self._inner._converting
-
-    @_converting.setter
-    def _converting(self, names: Set[str]) -> None:
-        self._inner._converting = names
 
     def __bool__(self) -> bool:
         return bool(self._around(Call(METHODS["__len__"], self._inner, (), {}, bool)))

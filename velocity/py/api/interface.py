@@ -17,6 +17,7 @@ from velocity._core.foreign import plain
 from velocity._core.limits import LongList
 from velocity._core.usage import PymongoRemedies
 from velocity.py.api.backend import Backend, BackendSnapshot, Op, unsupported
+from velocity.py.api.checks.usage import review_paths, reviewed_query
 from velocity.py.api.methods import Call, Method
 from velocity.py.api.writes.attempts import Attempts
 from velocity.py.language.arguments import Sort, checked_filter
@@ -24,6 +25,7 @@ from velocity.py.language.projections import Project, part_of, projection_of
 from velocity.py.language.workspace import UNBOUNDED
 
 if TYPE_CHECKING:
+    from velocity._core.engine import Findings
     from velocity.py.api.checks.sampling import Sampler
     from velocity.py.api.collection import Collection
     from velocity.py.api.reads.aggregation import PipelineInput, PushedDown
@@ -41,8 +43,8 @@ class Handle(PymongoRemedies, ABC):
     _backend: Backend
     _bindings: dict[str, Any]  # those of the database, if it has returned this handle
     _sampler: Sampler  # set on first use
-    _may_be_strict = False  # whether its calls need the checks of checks/strict.py
-    _converting: Set[str] = frozenset()  # the fields for which the schema converts strings
+    _findings: Findings
+    _check_paths, _checked_query = review_paths, reviewed_query  # for the core
 
     @property
     @abstractmethod

@@ -11,17 +11,10 @@ from enum import Enum
 from functools import partial, wraps
 from typing import Any, Literal, NamedTuple
 
-from velocity._core.engine import as_parts, check_write, needs_review, own_blocks
+from velocity._core.engine import CallChecks, OperationChecks, as_parts
 from velocity._core.limits import Limits
-from velocity.py.api.checks.arguments import CHECKS
-from velocity.py.api.checks.usage import (
-    QUERIES,
-    WITH_PATHS,
-    check_paths_of_call,
-    checked_call,
-    checked_operations,
-    register_query,
-)
+from velocity.py.api.checks.arguments import CHECKS, is_output
+from velocity.py.api.checks.usage import reviewed_operation
 from velocity.py.records.frozen import frozen_dataclass
 
 Timeout = float | timedelta | None
@@ -149,18 +142,10 @@ class Method:
             return self.access is Access.READ
         pipelines = [each for each in arguments if isinstance(each, (list, tuple))]
         return bool(pipelines) and all(
-            isinstance(stage, Mapping) and not _is_output(stage)
+            isinstance(stage, Mapping) and not is_output(stage)
             for pipeline in pipelines
             for stage in pipeline
         )
-
-
-def _is_output(stage: object) -> bool:
-    return isinstance(stage, Mapping) and ("$out" in stage or "$merge" in stage)
-
-
-def _has_output(pipeline: object = None, **options: object) -> bool:
-    return isinstance(pipeline, (list, tuple)) and any(map(_is_output, pipeline))
 
 
 def _row(target: Target, name: str, access: Access, **columns: Any) -> Method:
@@ -448,6 +433,22 @@ class DefinitionChanges:
         return call
 
 
+# The usage checks of the intercepted methods that have any, by name.
+CALL_CHECKS: dict[str, CallChecks] = {}
+OPERATION_CHECKS = OperationChecks(reviewed_operation)
+
+
+def _checks_of(method: Method, function: Callable[..., Any]) -> Callable[..., Any] | None:
+    if method.target is Target.DATABASE:
+        return OPERATION_CHECKS.apply if method.takes_operations else None
+    code = function.__code__
+    checks = CallChecks(method, code.co_varnames[1 : code.co_argcount], CHECKS.get(method.name))
+    if not (method.writes_documents or checks.query or method.name in CHECKS):
+        return None
+    CALL_CHECKS[method.name] = checks
+    return checks.apply
+
+
 def intercepted[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     """Mark a method of the table whose calls go through the handle's `_intercept`, unless the
     handle's `_intercepts` is false.
@@ -457,29 +458,15 @@ def intercepted[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     """
     method = METHODS[function.__name__]
     run: Callable[..., T] = function
-    writes = method.writes_documents or method.takes_operations
-    may_output = method.name == "aggregate"
-    queries = method.target is Target.COLLECTION and register_query(function)
-    has_paths = method.target is Target.COLLECTION and method.name in WITH_PATHS
-    at = QUERIES[method.name][0] if queries else 0
-    check, has_operations = CHECKS.get(method.name), method.takes_operations
+    apply = _checks_of(method, function)
     is_bounded, projects = method.bounded, "fields" in (function.__kwdefaults__ or ())
 
     @wraps(function)
     def call(handle: Any, /, *args: Any, **kwargs: Any) -> T:
         if kwargs and is_bounded and (timeout := kwargs.pop("timeout", None)) is not None:
             return Limits(timeout).run(call, handle, *args, **kwargs)
-        if check:
-            check(handle.name, *args, **kwargs)
-        elif has_operations:
-            args = tuple(map(partial(checked_operations, handle), args))
-            kwargs = {name: checked_operations(handle, each) for name, each in kwargs.items()}
-        if writes or (may_output and own_blocks() and _has_output(*args, **kwargs)):
-            check_write(handle)
-        if has_paths and handle._may_be_strict:
-            check_paths_of_call(handle, method.name, args, kwargs)
-        if queries and needs_review(handle, args[at] if at < len(args) else kwargs.get(queries)):
-            args = checked_call(handle, method.name, args, kwargs)
+        if apply:
+            args = apply(handle, args, kwargs)
         if handle._intercepts:
             result: T = handle._intercept(method, function, args, kwargs)
         else:

@@ -21,7 +21,6 @@ from velocity._core.engine import (
 )
 from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.limits import checked, held_list, remaining, unlimited
-from velocity.py.api.checks.usage import check_paths, checked_query
 from velocity.py.api.collection import Collection, Filter, Level
 from velocity.py.api.collection.queries import project_in_place
 from velocity.py.api.interface import SearchFields
@@ -65,8 +64,6 @@ class EmbeddedCollection(MatchWriter, EmbeddedQueries, Collection):  # type: ign
     _general_upsert = Collection._upsert
     _general_claim = Collection._claim
     _general_apply_operators = Collection._apply_operators
-    _checked_query = checked_query
-    _check_paths = check_paths
     _new_id = staticmethod(new_id)
 
     _deletes_in_core = True  # else the backend adds to a batch of deletes

@@ -4,7 +4,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from velocity._core.engine import without_unset
 from velocity._core.foreign import TimeToLive
 from velocity.py.language.arguments import has_operators
 
@@ -38,10 +37,6 @@ class BatchOperation:
     limit: int | None = None
     upsert: bool = False
     array_filters: Sequence[Mapping[str, Any]] | None = None
-
-    def __post_init__(self) -> None:
-        if self.kind == "update" and (fields := without_unset(self.fields)) is not self.fields:
-            object.__setattr__(self, "fields", fields)
 
     @property
     def reads(self) -> bool:

@@ -23,7 +23,6 @@ from velocity.py.wire.frames import ERROR, RESULT
 from velocity.py.wire.sorts import convert_sort, received_sort
 from velocity.py.wire.values import decoded, encoded, encoded_result
 
-SEARCH_LIMIT = 10  # the protocol's default, which Collection.search does not have
 FREED_AT_ONCE_MAX = 1 << 20  # bytes of a call and its reply
 
 
@@ -62,8 +61,6 @@ def parse(message: dict[str, Any]) -> WireCall:
         mark_non_native(message[NON_NATIVE], args, kwargs)
     if method._has_open_ties:
         convert_sort(received_sort, args, kwargs)
-    if name == "search" and len(args) < 3:
-        kwargs.setdefault("limit", SEARCH_LIMIT)
     timeout = kwargs.pop("timeout", None) if method.bounded else None
     return WireCall(method, collection, args, kwargs, timeout, message.get("snapshot"))
 

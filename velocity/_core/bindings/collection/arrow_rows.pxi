@@ -5,9 +5,7 @@ from velocity._core.errors import DuplicateKeyError
 
 cdef extern from "value/arrow.h" nogil:
     ctypedef struct ArrowSchema "struct ArrowSchema":
-        const char *name
         int64_t n_children
-        ArrowSchema **children
         void (*release)(ArrowSchema *) noexcept nogil
     ctypedef struct ArrowArray "struct ArrowArray":
         int64_t length
@@ -207,8 +205,6 @@ def put_rows(CollectionBase c, ids, bint keep_id, east_us, object stream, encode
         rows.commits = []
     try:
         rows.open(stream)
-        if rows.new_id is not None:
-            reject_id_column(c, &rows.schema)
         if on_decline is not None:
             declined = bytearray(rows.schema.n_children)
             options.declined = <void *><char *>declined
@@ -236,13 +232,14 @@ def put_rows(CollectionBase c, ids, bint keep_id, east_us, object stream, encode
         rows.close()
 
 
-cdef int reject_id_column(CollectionBase c, const ArrowSchema *schema) except -1:
-    cdef int64_t i
-    for i in range(schema.n_children):
-        if schema.children[i].name != NULL and not strcmp(schema.children[i].name, "_id"):
+cdef int check_id_column(CollectionBase c, _Batch batch, const vel_write *w, int64_t row) except -1:
+    cdef const uint8_t *body = batch.bodies.data + <size_t>w.body
+    if body_has_field(body, w.body_size, c.c.names, "_id"):
+        given = body_decode(body, w.body_size, c.c.names)["_id"]
+        if str(given) != (<const char *>w.id)[:w.id_size].decode():
             raise SchemaError(
-                f"collection {c.name!r}: with auto_id, no query could find the column '_id'. Omit "
-                "auto_id to use it as the id, or drop or rename the column")
+                f"collection {c.name!r}: row {row}, the column '_id' must have the document's id, "
+                f"got {given!r:.80}. Omit id_field and auto_id to use it, or drop or rename it")
     return 0
 
 
@@ -289,6 +286,8 @@ cdef int64_t put_slice(CollectionBase c, _Rows rows, int64_t at, int64_t end,
             batch.ids.append(id)
             w[i].id = <const uint8_t *>id_bytes(id, &size)
             w[i].id_size = <uint32_t>size
+        if names_has_id(c.c.names):
+            check_id_column(c, batch, w + i, before + start + <int64_t>i + 1)
         w[i].hash = engine_hash(c.e, w[i].id, w[i].id_size)
     if rows.replaces and (i := rows.first_repeat(c, w, count)) < count:
         id = (<const char *>w[i].id)[:w[i].id_size].decode()

@@ -843,16 +843,14 @@ cdef class CollectionBase:
             return self._moved.update(id, fields, upsert=upsert, ttl=ttl,
                                       array_filters=array_filters, consistency=consistency)
         if upsert:
-            return self._upsert(id, fields, ttl=ttl, array_filters=array_filters,
+            return self._upsert(id, without_unset(fields), ttl=ttl, array_filters=array_filters,
                                 consistency=consistency)
-        fields = without_unset(fields)
         if not is_ordinary_update(fields):
-            check_update(fields, id)
+            check_update(fields := without_unset(fields), id)
         if has_operators(fields) or array_filters is not None:
             changes = None if array_filters is not None else simple_changes(fields)
             if changes is None:
-                if isinstance(self, QueryBase):
-                    check_paths(<QueryBase>self, None, None, None, fields)
+                check_update_paths(self, fields := without_unset(fields))
                 if consistency is not None:
                     self._check_level(consistency, True)
                 if (array_filters is None and not self._engine._limits

@@ -267,6 +267,8 @@ cdef class TransactionBase:
         if c is None or type(fields) is not dict or dict_has_paths(fields):
             return None
         cdef bint operators = dict_has_operators(fields)
+        if operators:
+            check_update_paths(c, fields)
         buffer_borrow(&changes, changes_stack, sizeof(changes_stack))
         draft_begin(&draft, stack)
         try:
@@ -355,8 +357,8 @@ cdef class TransactionBase:
             return UNSEEN
         if written and type(written) is not DocumentTable:
             return UNSEEN
-        if checked_operands(<QueryBase?>c, filter) is not filter:  # the schema has converted one
-            return UNSEEN
+        if checked_filter(<QueryBase?>c, filter, None, None, None) is not filter:
+            return UNSEEN  # the schema has converted an operand
         filter = (<dict>filter).copy()
         document = c.find_one(filter)
         if document is not None and document.id in written:

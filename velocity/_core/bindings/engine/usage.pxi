@@ -112,39 +112,13 @@ cpdef object checked_pair(object collection, object pair):
     return pair
 
 
-def check_put(collection, id=None, fields=None, *_, **options):
-    """Check the arguments of put."""
-    if type(fields) is not dict or "_id" in <dict>fields:
-        check_replacement(collection, id, fields)
-
-
-def check_put_many(collection, pairs=None, *_, **options):
-    """Check the arguments of put_many, unless the pairs are lazy."""
-    for pair in pairs if isinstance(pairs, (list, tuple)) else ():
-        fields = (<tuple>pair)[1] if type(pair) is tuple and len(<tuple>pair) == 2 else None
-        if type(fields) is not dict or "_id" in <dict>fields:
-            checked_pair(collection, pair)
-
-
-def checked_operation(operation, with_checked_filter):
-    """Check a BatchOperation or a comparison, and return it. The batch reports a malformed one."""
-    if getattr(operation, "filter", None) is not None and is_checked():
-        operation = with_checked_filter(operation)
-    if isinstance(operation, dict):
-        check_condition((<dict>operation).get("fields"))
-    elif (fields := getattr(operation, "fields", None)) is not None:
-        if is_ordinary_update(fields):
-            return operation
-        kind = getattr(operation, "kind", None)
-        if kind is None:
-            check_condition(fields)
-        elif operation.filter is not None and kind == "update":
-            check_filtered_write(operation.filter, fields)
-        elif kind == "update":
-            check_update(fields, operation.id)
-        elif operation.filter is None:
-            check_replacement(operation.collection, operation.id, fields)
-    return operation
+def check_pairs(collection, pairs):
+    """Check the items of put_many, unless they are lazy."""
+    if isinstance(pairs, (list, tuple)):
+        for pair in pairs:
+            fields = (<tuple>pair)[1] if type(pair) is tuple and len(<tuple>pair) == 2 else None
+            if type(fields) is not dict or "_id" in <dict>fields:
+                checked_pair(collection, pair)
 
 
 cpdef object as_parts(object collection, object fields, object found):

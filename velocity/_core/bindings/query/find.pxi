@@ -67,8 +67,7 @@ cdef class QueryBase(QueryExecutor):
     cdef dict _selections      # selection_key -> _Selection
     # One entry, under the key None: (index version, the indexes that plans may use).
     cdef readonly dict _usable
-    cdef readonly set _passed  # of its Sampler; see operands.pxi
-    cdef set _text_fields      # `_converting`
+    cdef readonly Findings _findings
     cdef uint64_t _page_memory  # that of the workspace, or 0 until a page needs it
 
     def __cinit__(self, engine, name):
@@ -76,39 +75,18 @@ cdef class QueryBase(QueryExecutor):
         cdef QueryBase live = <QueryBase>self._live
         if live is None:
             self._shapes, self._selections, self._usable = {}, {}, {}
-            self._passed, self._text_fields = set(), set()
+            self._findings = Findings()
         else:
             self._shapes, self._selections = live._shapes, live._selections
-            self._passed, self._text_fields = live._passed, live._text_fields
-
-    @property
-    def _converting(self):
-        return self._text_fields
-
-    @_converting.setter
-    def _converting(self, names):
-        self._text_fields.update(names)
-        self._text_fields.intersection_update(names)
-
-    @property
-    def _may_be_strict(self):
-        return STRICT in self._passed
-
-    @_may_be_strict.setter
-    def _may_be_strict(self, value):
-        if value:
-            self._passed.add(STRICT)
-        else:
-            self._passed.discard(STRICT)
+            self._findings = live._findings
 
     def _inline_handle(self, kind, default):
         """Return an inline handle of class `kind`, which converts foreign values with `default`."""
         cdef _HandleOf of = _HandleOf.__new__(_HandleOf)
         of.collection = self
         cdef QueryBase handle = kind.__new__(kind, self._engine, of)
-        handle._shapes, handle._passed = self._shapes, self._passed
-        handle._text_fields = self._text_fields
-        handle._inline_default = default
+        handle._shapes, handle._inline_default = self._shapes, default
+        handle._findings = self._findings
         return handle
 
     def _shape(self, filter, sort, limit=1):
@@ -312,8 +290,7 @@ cdef class QueryBase(QueryExecutor):
             return self._moved.count(filter, consistency=consistency)
         if filter is not None and type(filter) is not dict:
             filter = self._plain_filter(filter)
-        check_paths(self, filter, None, None, None)
-        filter = checked_operands(self, filter)
+        filter = checked_filter(self, filter, None, None, None)
         if consistency is not None:
             self._check_level(consistency, False)
         if not filter:
@@ -366,8 +343,7 @@ cdef class QueryBase(QueryExecutor):
                           consistency=consistency)
         if has_moved(self):
             return self._moved.find_one(filter, sort=sort, fields=fields, consistency=consistency)
-        check_paths(self, filter, sort, fields, None)
-        filter = checked_operands(self, filter)
+        filter = checked_filter(self, filter, sort, fields, None)
         if consistency is not None:
             self._check_level(consistency, False)
         if self.e.calls != NULL:
@@ -424,8 +400,7 @@ cdef class QueryBase(QueryExecutor):
                                     consistency=consistency)
         if offset and type(sort) is not str and filter is not None:
             check_offset(filter, sort, offset)
-        check_paths(self, filter, sort, fields, None)
-        filter = checked_operands(self, filter)
+        filter = checked_filter(self, filter, sort, fields, None)
         if consistency is not None:
             self._check_level(consistency, False)
         if self.e.calls != NULL:
@@ -545,8 +520,7 @@ cdef class QueryBase(QueryExecutor):
         check_write(self)
         update = without_unset(update)
         check_filtered_write(filter, update)
-        check_paths(self, filter, sort, None, update)
-        filter = checked_operands(self, filter)
+        filter = checked_filter(self, filter, sort, None, update)
         if consistency is not None:
             self._check_level(consistency, True)
         if self.e.calls != NULL:

@@ -26,15 +26,23 @@ cdef struct operand_search:
 
 def doubtful_operands(handle, filter):
     """Return the path and the kind of such operands, or None. Raises QueryError for an id."""
-    return find_operands(filter, handle._native_types, handle._converting)
+    return find_operands(filter, handle._native_types, handle._findings)
 
 
-cdef set find_operands(object filter, bint native_types, object converting):
+cdef inline bint has_plain_operands(object filter, Findings known) except -1:
+    """As most filters have."""
+    return not known.converting and type(filter) is dict and dict_has_plain_operands(filter, 1)
+
+
+cdef bint has_open_operands(object filter, bint native_types, Findings known) except -1:
+    found = find_operands(filter, native_types, known)
+    return found is not None and not found <= known.passed and is_checked()
+
+
+cdef set find_operands(object filter, bint native_types, Findings known):
     cdef operand_search s = operand_search(OPERANDS_MAX, native_types, False, NULL)
-    if converting:
-        s.converting = <PyObject *>converting
-    elif type(filter) is dict and dict_has_plain_operands(filter, 1):  # as most filters do
-        return None
+    if known.converting:
+        s.converting = <PyObject *>known.converting
     if not isinstance(filter, dict):
         if filter is None or not isinstance(filter, Mapping):
             return None
@@ -171,9 +179,12 @@ cdef object innermost_date(object expression):
     return expression
 
 
-cdef inline object checked_operands(QueryBase c, object filter):
-    """Return the filter with the operands that the schema converts. Raises QueryError."""
-    found = find_operands(filter, names_native_types(c.c.names), c._text_fields)
-    if found is None or found <= c._passed or not is_checked():
+cdef inline object checked_filter(QueryBase c, object filter, object sort, object fields,
+                                  object update):
+    """Like `check_paths` and then `checked_query`."""
+    if c._findings.may_be_strict:
+        check_paths(c, filter, sort, fields, update)
+    if (has_plain_operands(filter, c._findings)
+            or not has_open_operands(filter, names_native_types(c.c.names), c._findings)):
         return filter
-    return c._checked_query(filter)
+    return c._checked_query(filter, True)

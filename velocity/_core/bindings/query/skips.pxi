@@ -49,18 +49,3 @@ cdef bint check_nested_skips(object name, dict spec, bint is_ordered, int depth)
 
 cdef inline bint is_positive(object count) except -1:
     return isinstance(count, (int, float)) and count > 0
-
-
-def needs_review(handle, query):
-    """Make the checks that need only a filter or a pipeline. Return whether others remain."""
-    if isinstance(query, (list, tuple)):
-        check_skips(query, ROWS_OF_COLLECTION, 0)
-        if not query or not isinstance(query[0], dict):
-            return False
-        if getattr(handle, "_bindings", None):
-            for stage in query:
-                if isinstance(stage, dict) and not NESTING.isdisjoint(stage):
-                    return is_checked()
-        query = (<dict>query[0]).get("$match")
-    found = find_operands(query, handle._native_types, handle._converting)
-    return found is not None and is_checked()

@@ -1,17 +1,34 @@
-# Passes the paths that a strict schema may lack to py/api/checks/strict.py. Included by engine.pyx.
+# What the usage checks know of a collection, and the paths that its strict schema may lack.
+# Included by engine.pyx.
 
-cdef object STRICT = object()  # in `_passed`, which a handle shares with its views
 ASSIGNING_OPERATORS = frozenset(
     "$set $setOnInsert $inc $mul $min $max $bit $push $addToSet $currentDate".split())
 
 
-cdef inline int check_paths(QueryBase c, object filter, object sort, object fields,
-                            object update) except -1:
-    cdef set passed = c._passed
-    if passed and STRICT in passed and not (
-            have_passed(passed, filter, 0) and have_passed(passed, sort, 0)
-            and have_passed(passed, fields, 0) and only_assigns(update)):
-        c._check_paths({"filter": filter, "sort": sort, "fields": fields, "update": update})
+@cython.final
+cdef class Findings:
+    cdef public bint may_be_strict
+    # Never reassigned: on free-threaded builds, other threads may be reading them.
+    cdef readonly set converting, passed
+
+    def __cinit__(self):
+        self.converting, self.passed = set(), set()
+
+
+cpdef int check_paths(object handle, object filter, object sort, object fields, object update,
+                      bint may_wait=True) except -1:
+    cdef Findings known = handle._findings
+    if known.may_be_strict and not (
+            have_passed(known.passed, filter, 0) and have_passed(known.passed, sort, 0)
+            and have_passed(known.passed, fields, 0) and only_assigns(update)):
+        arguments = {"filter": filter, "sort": sort, "fields": fields, "update": update}
+        handle._check_paths(arguments, may_wait)
+    return 0
+
+
+cdef inline int check_update_paths(CollectionBase c, object update) except -1:
+    if isinstance(c, QueryBase) and (<QueryBase>c)._findings.may_be_strict:
+        check_paths(c, None, None, None, update)
     return 0
 
 

@@ -448,8 +448,7 @@ cdef class MatchWriter(QueryBase):
                 and not has_moved(self)):
             fields = without_unset(fields)
             check_filtered_write(filter, fields)
-            check_paths(self, filter, None, None, fields)
-            filter = checked_operands(self, filter)
+            filter = checked_filter(self, filter, None, None, fields)
             count = write_few(self, filter, fields, array_filters, limit, upsert)
             if count >= 0:
                 return count
@@ -462,8 +461,7 @@ cdef class MatchWriter(QueryBase):
         if (timeout is None and batch_size is None and is_ordinary_call(self, consistency)
                 and not has_moved(self)):
             check_filtered_write(filter)
-            check_paths(self, filter, None, None, None)
-            filter = checked_operands(self, filter)
+            filter = checked_filter(self, filter, None, None, None)
             count = write_few(self, filter, None, None, limit)
             if count >= 0:
                 return count
@@ -481,8 +479,7 @@ cdef class MatchWriter(QueryBase):
         if (timeout is None and fields is None and is_ordinary_call(self, consistency)
                 and not has_moved(self)):
             check_filtered_write(filter)
-            check_paths(self, filter, sort, None, None)
-            filter = checked_operands(self, filter)
+            filter = checked_filter(self, filter, sort, None, None)
             if (document := take_cached(self, filter, sort)) is not None:
                 return document
         return self._general_find_one_and_delete(filter, sort=sort, fields=fields,

@@ -1,30 +1,25 @@
 """The usage checks (_core/usage.py) that need only a call's arguments. The core has its own.
 
-Each has the name of its method, and takes the collection's name first. It leaves missing and
-unknown arguments to the method.
+Each has the name of its method, and takes the same arguments. It leaves missing and unknown ones to
+the method.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import wraps
 from typing import Any
 
 from velocity._core.engine import (
     check_filtered_write,
-    check_put,
-    check_put_many,
+    check_pairs,
     check_replacement,
     check_swap,
     check_update,
+    check_write,
+    own_blocks,
 )
 from velocity._core.usage import check_ids, check_offset, misplaced_arguments
 
-CHECKS: dict[str, Callable[..., None]] = {
-    "insert": check_put,
-    "put": check_put,
-    "replace": check_put,
-    "insert_many": check_put_many,
-    "put_many": check_put_many,
-}
+CHECKS: dict[str, Callable[..., None]] = {}
 _ABSENT: Any = {}  # a filter that the call lacks
 
 
@@ -39,28 +34,38 @@ def _checks[F: Callable[..., None]](*others: str) -> Callable[[F], F]:
 
 
 @_checks()
-def get_many(collection: str, ids: Any = None, *_: Any, **options: Any) -> None:
+def get_many(handle: Any, ids: Any = None, *_: Any, **options: Any) -> None:
     check_ids("get_many", ids)
 
 
 @_checks()
-def delete_many(collection: str, ids: Any = None, *_: Any, **options: Any) -> None:
+def delete_many(handle: Any, ids: Any = None, *_: Any, **options: Any) -> None:
     check_ids("delete_many", ids)
 
 
-@_checks()
-def setdefault(collection: str, id: Any = None, default: Any = None, *_: Any, **kw: Any) -> None:
-    check_replacement(collection, id, default)
+@_checks("insert", "replace")
+def put(handle: Any, id: Any = None, fields: Any = None, *_: Any, **options: Any) -> None:
+    check_replacement(handle.name, id, fields)
+
+
+@_checks("insert_many")
+def put_many(handle: Any, pairs: Any = None, *_: Any, **options: Any) -> None:
+    check_pairs(handle.name, pairs)
 
 
 @_checks()
-def update(collection: str, id: Any = None, fields: Any = None, *_: Any, **options: Any) -> None:
+def setdefault(handle: Any, id: Any = None, default: Any = None, *_: Any, **kw: Any) -> None:
+    check_replacement(handle.name, id, default)
+
+
+@_checks()
+def update(handle: Any, id: Any = None, fields: Any = None, *_: Any, **options: Any) -> None:
     check_update(fields, id)
 
 
 @_checks()
 def compare_and_swap(
-    collection: str,
+    handle: Any,
     id: Any = None,
     expected: Any = None,
     value: Any = None,
@@ -72,11 +77,11 @@ def compare_and_swap(
 ) -> None:
     if type(id) is not str and hasattr(id, "expected_revision"):  # a CASRequest
         id, expected, value, expected_version, replace, _, expected_revision = vars(id).values()
-    check_swap(collection, id, expected, value, expected_version, replace, expected_revision)
+    check_swap(handle.name, id, expected, value, expected_version, replace, expected_revision)
 
 
-@_checks("cursor", "explain")
-def find(collection: str, filter: Any = None, *misplaced: Any, **options: Any) -> None:
+@_checks("cursor", "explain", "find_one")
+def find(handle: Any, filter: Any = None, *misplaced: Any, **options: Any) -> None:
     if misplaced:
         raise misplaced_arguments()
     if "offset" in options:
@@ -84,14 +89,18 @@ def find(collection: str, filter: Any = None, *misplaced: Any, **options: Any) -
 
 
 @_checks()
-def find_one(collection: str, filter: Any = None, *misplaced: Any, **options: Any) -> None:
-    if misplaced:
-        raise misplaced_arguments()
+def aggregate(handle: Any, pipeline: Any = None, *_: Any, **options: Any) -> None:
+    if own_blocks() and isinstance(pipeline, (list, tuple)) and any(map(is_output, pipeline)):
+        check_write(handle)
+
+
+def is_output(stage: object) -> bool:
+    return isinstance(stage, Mapping) and ("$out" in stage or "$merge" in stage)
 
 
 @_checks("delete_where")
 def find_one_and_delete(
-    collection: str, filter: Any = _ABSENT, *misplaced: Any, **options: Any
+    handle: Any, filter: Any = _ABSENT, *misplaced: Any, **options: Any
 ) -> None:
     if misplaced:
         raise misplaced_arguments()
@@ -100,7 +109,7 @@ def find_one_and_delete(
 
 @_checks()
 def find_one_and_update(
-    collection: str, filter: Any = _ABSENT, update: Any = None, *misplaced: Any, **options: Any
+    handle: Any, filter: Any = _ABSENT, update: Any = None, *misplaced: Any, **options: Any
 ) -> None:
     if misplaced:
         raise misplaced_arguments()
@@ -109,7 +118,7 @@ def find_one_and_update(
 
 @_checks()
 def update_where(
-    collection: str, filter: Any = _ABSENT, fields: Any = None, *_: Any, **options: Any
+    handle: Any, filter: Any = _ABSENT, fields: Any = None, *_: Any, **options: Any
 ) -> None:
     check_filtered_write(filter, fields)
 

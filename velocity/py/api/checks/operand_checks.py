@@ -21,6 +21,7 @@ from velocity.py.api.checks.sampling import (
     Finding,
     sampled_values,
     sampler_of,
+    sampling_level,
 )
 from velocity.py.api.collection import Collection
 from velocity.py.language.arguments import BRANCHES
@@ -69,8 +70,6 @@ def checked_operands(
 ) -> Any:
     """Return a filter with its conversions. `may_wait` is as for `Sampler.review`."""
     sampler = sampler_of(collection)
-    if operands <= sampler.passed:
-        return filter
     # A filter with both kinds of time for a path expects either.
     checks = [
         (_examine, path, kind)
@@ -100,7 +99,7 @@ def _examine(collection: Collection, path: str, kind: str) -> Finding:
 
 def _has_match(collection: Collection, filter: Mapping[str, Any]) -> bool:
     """It may scan, but only for a field that has both kinds, or before an error."""
-    level = "local" if collection._level else None
+    level = sampling_level(collection)
     return collection.find_one(filter, fields=["_id"], consistency=level) is not None
 
 

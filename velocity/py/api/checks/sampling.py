@@ -122,9 +122,14 @@ class Sampler:
 def sampler_of(collection: Collection) -> Sampler:
     if not hasattr(collection, "_sampler"):
         collection._sampler = Sampler(
-            getattr(collection, "_bindings", {}), getattr(collection, "_passed", set())
+            getattr(collection, "_bindings", {}), collection._findings.passed
         )
     return collection._sampler
+
+
+def sampling_level(collection: Collection) -> str | None:
+    """A check must not need a quorum."""
+    return "local" if collection._level else None
 
 
 def sample(collection: Collection, path: str) -> list[Document]:
@@ -133,7 +138,7 @@ def sample(collection: Collection, path: str) -> list[Document]:
         ANY_ORDER,
         limit=SAMPLE_MAX,
         fields=[path.partition(".")[0]],
-        consistency="local" if collection._level else None,  # it must not need a quorum
+        consistency=sampling_level(collection),
         timeout=SAMPLE_TIMEOUT,
     )
     return found.documents

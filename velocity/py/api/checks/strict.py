@@ -1,7 +1,7 @@
-"""Rejects the paths that a strict schema lacks, for a handle with `_may_be_strict`.
+"""Rejects the paths that a strict schema lacks, for a handle whose schema may be one.
 
-The paths that have passed are in `Sampler.passed`, where the core finds them. Any other takes a new
-read of the schema, which may have changed.
+The paths that have passed are in `Findings.passed`, where the core finds them. Any other takes a
+new read of the schema, which may have changed.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -12,7 +12,7 @@ from velocity._core.errors import QueryError
 from velocity._core.suggestions import similar
 from velocity._core.usage import advisory, is_checked
 from velocity.py.api.checks import paths
-from velocity.py.api.checks.sampling import CHECKS_MAX, sampler_of
+from velocity.py.api.checks.sampling import CHECKS_MAX
 from velocity.py.language.id_field import ID
 
 
@@ -32,14 +32,12 @@ _USES: dict[str, Callable[[Any], Iterator[paths.Use]]] = {
 }
 
 
-def check_paths(handle: Any, arguments: Mapping[str, Any], may_wait: bool = True) -> None:
+def check_paths(handle: Any, arguments: Mapping[str, Any], may_wait: bool) -> None:
     """Check arguments that have the names of `_USES`. `may_wait` is as for `Sampler.review`."""
     if not is_checked():
         return
-    if (ordinary := getattr(handle, "_waiting", None)) is not None:
-        handle, may_wait = ordinary, False
     used = {use.path for name in _USES.keys() & arguments for use in _USES[name](arguments[name])}
-    passed: set[Any] = sampler_of(handle).passed
+    passed: set[Any] = handle._findings.passed
     if unknown := {path.partition(".")[0] for path in used} - passed - {ID}:
         if not may_wait:
             raise WouldBlock
@@ -61,5 +59,5 @@ def _declared(handle: Any) -> list[str] | None:
     with advisory():
         if (schema := handle.schema) is not None and schema.strict:
             return list(schema.fields)
-        handle._may_be_strict = False
+        handle._findings.may_be_strict = False
     return None

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from velocity._core.document import Document
 from velocity._core.foreign import TimeToLive
 from velocity.py.api.backend import Op
-from velocity.py.api.call_forms import accepts_batch_size, accepts_patch
+from velocity.py.api.call_forms import accepts_batch_size
 from velocity.py.api.collection.definition import CollectionDefinition, Filter, Level, Objects
 from velocity.py.api.methods import Timeout, intercepted
 from velocity.py.language.arguments import SortOrder
@@ -35,7 +35,6 @@ class CollectionFilteredWrites(CollectionDefinition):
 
     __slots__ = ()
 
-    @accepts_patch
     @intercepted
     def find_one_and_update(
         self,
@@ -128,7 +127,6 @@ class CollectionFilteredWrites(CollectionDefinition):
             return self._take(filter, sort)
         return part(self._take_for(fields, filter, sort))
 
-    @accepts_patch
     @accepts_batch_size
     @intercepted
     def update_where(

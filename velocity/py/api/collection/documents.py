@@ -14,7 +14,7 @@ from velocity._core.errors import ConflictError, NotFoundError, SchemaError, doc
 from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.limits import LongList, checked
 from velocity.py.api.backend import Op, OpKind
-from velocity.py.api.call_forms import accepts_patch, accepts_upsert, takes_pairs, upsert_by_id
+from velocity.py.api.call_forms import accepts_upsert, takes_pairs, upsert_by_id
 from velocity.py.api.collection.definition import CollectionDefinition, Level, Objects
 from velocity.py.api.methods import Timeout, intercepted
 from velocity.py.language.arguments import has_operators
@@ -191,7 +191,6 @@ class CollectionDocuments(CollectionDefinition):
         """
         return self._write_one("replace", *bulk.id_and_fields(id, fields), ttl, consistency)
 
-    @accepts_patch
     @accepts_upsert
     @intercepted
     def update(

@@ -10,9 +10,8 @@ from collections.abc import Callable, Iterable
 from contextlib import closing
 from typing import TYPE_CHECKING, Any, Unpack
 
-from velocity._core.engine import ColumnsBase, Scan, check_write
+from velocity._core.engine import ColumnsBase, Scan, check_paths, check_write
 from velocity._core.limits import checked
-from velocity.py.api.checks.usage import check_paths
 from velocity.py.api.collection.definition import Filter
 from velocity.py.api.collection.queries import CollectionQueries
 from velocity.py.api.methods import Timeout, intercepted
@@ -189,7 +188,7 @@ class CollectionTables(CollectionQueries):
             SchemaError: An argument is invalid, the file cannot be created, or the documents
                 exceed a limit of the format.
         """
-        check_paths(self, {"filter": filter})  # the export reads through other handles
+        check_paths(self, filter, None, None, None)  # the export reads through other handles
         export = load(EXPORT_FILE)
         return int(export(self, path, format, filter, id_field, schemas))
 

@@ -49,11 +49,9 @@ class Snapshot:
         handle = self._handles.get(name) if isinstance(name, str) else None
         if handle is None or self._source.closed:  # in which case the lookup raises
             handle = self._handles[name] = self._db._traced(self._source.collection(name))
-            live = self._db._handles.get(name)
-            if live is None or live._may_be_strict:
-                handle._may_be_strict = True
-            if live is not None:
-                handle._converting = frozenset(live._converting)
+            known, live = handle._findings, self._db._handles.get(name)
+            known.may_be_strict |= live is None or live._findings.may_be_strict
+            known.converting.update(() if live is None else live._findings.converting)
         return handle
 
     def __contains__(self, name: object) -> bool:

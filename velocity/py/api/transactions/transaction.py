@@ -28,10 +28,12 @@ from velocity._core.engine import (
     WouldBlock,
     as_parts,
     before_commit_wait,
+    check_paths,
     check_replacement,
     check_swap,
     check_update,
     check_write,
+    checked_query,
     close_block,
     open_block,
     unshared,
@@ -47,9 +49,9 @@ from velocity._core.errors import (
 )
 from velocity._core.foreign import Fields, TimeToLive, plain
 from velocity._core.limits import Growth, LongList, Releaser, checked, checked_copy, within
-from velocity._core.usage import check_ids, reject
+from velocity._core.usage import check_ids, check_offset, reject
 from velocity.py.api.backend import Op, OpKind
-from velocity.py.api.checks.usage import checks_arguments
+from velocity.py.api.checks.arguments import takes_keywords
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Timeout
 from velocity.py.api.writes.bulk import id_and_fields, with_id
@@ -415,6 +417,7 @@ class Transaction:
             changes = checked_object("fields", fields, default, native_types)
         if isinstance(fields, (list, tuple)) or has_operators(changes):
             before_commit_wait()  # the work has no bound, so velocity.aio repeats it in a thread
+            check_paths(self._db._handle(collection), None, None, None, changes)
         change = read_update(
             changes, None, plain(array_filters, default, native_types), native_types
         )
@@ -517,7 +520,7 @@ class Transaction:
             ranges, bounds, reverse, count_max, own, _for_caller, self._check_active, scanned
         )
 
-    @checks_arguments
+    @takes_keywords
     def find(
         self,
         collection: str,
@@ -544,8 +547,10 @@ class Transaction:
             fields: The fields to return, as for `Collection.find`.
             timeout: The time limit of this call, in seconds. None means no limit.
         """
-        query = filter, _total_order(filter, sort), limit, offset, fields
-        found = within(timeout, self._find, collection, *query, is_page=True)
+        if offset:
+            check_offset(filter, sort, offset)
+        sort = _total_order(filter, sort)
+        found = within(timeout, self._find, collection, filter, sort, limit, offset, fields, True)
         return as_parts(collection, fields, found)
 
     def _find(
@@ -561,7 +566,7 @@ class Transaction:
         """Implement `find`. The result's `has_more` and `total` are valid only for a page."""
         searches = self._observed(collection)
         handle = searches.handle
-        filter = unshared(copied, handle._plain_filter(filter))
+        filter = _own_filter(handle, filter, sort, fields)
         own: list[Document] = []
         if has_written := bool(self._written.get(collection)):
             written, test = (
@@ -612,7 +617,7 @@ class Transaction:
         written = len(self._written.get(collection, ()))
         self._searched[collection].add_find(filter, page, written, own, result, has_more)
 
-    @checks_arguments
+    @takes_keywords
     def find_one(
         self,
         collection: str,
@@ -636,7 +641,6 @@ class Transaction:
         found = within(timeout, self._find, collection, filter, sort, 1, 0, fields)
         return as_parts(collection, fields, next(iter(found), None))
 
-    @checks_arguments
     def count(
         self, collection: str, filter: Mapping[str, Any] | None = None, *, timeout: Timeout = None
     ) -> int:
@@ -652,8 +656,8 @@ class Transaction:
         """
         if timeout is not None:
             return within(timeout, self.count, collection, filter)
-        filter = self._observed(collection).handle._plain_filter(filter)
-        return self._counter(collection, unshared(copied, filter), at_once=False)()
+        filter = _own_filter(self._observed(collection).handle, filter, None, None)
+        return self._counter(collection, filter, at_once=False)()
 
     def _counter(
         self, collection: str, filter: Mapping[str, Any], at_once: bool
@@ -879,4 +883,11 @@ def _for_caller(document: Document) -> Document:
 
 def _total_order(filter: Any, sort: SortOrder) -> SortOrder:
     """The id is explicit, so that the buffered writes and the commit's checks use it too."""
-    return ending_with_id(sort_of(effective_sort(filter, sort)))
+    sort = effective_sort(filter, sort)
+    return None if sort is None else ending_with_id(sort_of(sort))
+
+
+def _own_filter(handle: Collection, filter: Any, sort: SortOrder, fields: Any) -> Any:
+    """Check a query as its handle would, and return a plain copy of the filter."""
+    check_paths(handle, filter, sort, fields, None)
+    return unshared(copied, handle._plain_filter(checked_query(handle, filter)))

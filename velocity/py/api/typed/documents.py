@@ -14,9 +14,10 @@ from velocity._core.document import Document
 from velocity._core.engine import (
     CASResult,
     check_filtered_write,
+    check_paths,
     check_replacement,
     check_update,
-    doubtful_operands,
+    checked_query,
 )
 from velocity._core.errors import (
     DuplicateKeyError,
@@ -29,7 +30,6 @@ from velocity._core.usage import PymongoRemedies, advisory, check_ids
 from velocity.py.api.checks import paths
 from velocity.py.api.checks.arguments import takes_keywords
 from velocity.py.api.checks.sampling import BoundModel, Check, identity_of, sampler_of
-from velocity.py.api.checks.usage import check_paths, checked_query
 from velocity.py.api.collection import Collection, Filter, Level, Objects
 from velocity.py.api.methods import DefinitionChanges, Timeout
 from velocity.py.api.typed import defaults, origins
@@ -94,7 +94,7 @@ class TypedDocuments[T](PymongoRemedies):
         self._sampler = sampler_of(collection)
         self._may_wait = True  # False in the copies that run on an event loop
         self._sampler.bindings[name] = BoundModel(identity_of(collection), binding.root)
-        self._parts = self._sampler.parts
+        self._parts, self._has_id_field = self._sampler.parts, binding.id is not None
         self._marks_parts = bool(binding.version or binding.revision)
         self._rule = rule_of(binding.model)
         self._checks = checks_of(self._sampler, self._rule, binding)
@@ -136,7 +136,7 @@ class TypedDocuments[T](PymongoRemedies):
     def _current(self) -> Declarations:
         """Return the declarations for a write. They decide whether it stores the id field."""
         declared = self._declared
-        if self._binding.id is not None:
+        if self._has_id_field:
             if declared.change is not DefinitionChanges.last or declared.expires < monotonic():
                 with advisory():
                     self._read_definition()
@@ -188,7 +188,7 @@ class TypedDocuments[T](PymongoRemedies):
                     f"a write to {self._name!r} requires an id and an instance, or an instance "
                     "whose id field is set. Use add() to generate an id"
                 )
-        elif binding.id is not None:
+        elif self._has_id_field:
             id = binding.key(id)
             if (own := binding.own_id(value)) not in (None, id):
                 raise SchemaError(
@@ -201,7 +201,8 @@ class TypedDocuments[T](PymongoRemedies):
         if overwrites and (origins.TRACKED or self._parts or self._marks_parts):
             origins.check_overwrite(self._collection, binding, id, value)
         read_stored = self._read_stored if overwrites else None
-        return id, binding.fields(self._name, id, value, self._current(), False, read_stored)
+        declared = self._current() if self._has_id_field else self._declared  # saves a call
+        return id, binding.fields(self._name, id, value, declared, False, read_stored)
 
     def _new_pair(self, value: T) -> tuple[str, Any]:
         id = self._binding.own_id(value) or self._binding.new_id()
@@ -227,12 +228,10 @@ class TypedDocuments[T](PymongoRemedies):
         if writes:
             check_filtered_write(filter)
         stored = self._translations.filter(filter)
-        if writes and self._collection._may_be_strict:  # a validated write makes no untyped call
-            check_paths(self._collection, {"filter": stored}, self._may_wait)
+        if writes:  # a validated write makes no untyped call
+            check_paths(self._collection, stored, None, None, None, self._may_wait)
         if type(stored) is dict and not self._settled.issuperset(stored):
             self._check_paths(paths.of_filter(stored))
-        if doubtful_operands(self._collection, stored) is None:  # saves a call
-            return stored
         return checked_query(self._collection, stored, self._may_wait)
 
     def _query(self, filter: Filter, sort: SortOrder, writes: bool = False) -> tuple[Any, Any]:

@@ -25,6 +25,7 @@ from velocity.py.api.checks.sampling import (
     Sampler,
     sample,
     sampled_values,
+    sampling_level,
 )
 from velocity.py.api.collection import Collection
 from velocity.py.api.typed import defaults
@@ -203,7 +204,7 @@ def _stale_field(path: str) -> QueryError:
 def _missing_default(collection: Collection, path: str, binding: Binding[Any]) -> Finding:
     """A default counts if `fill_defaults` would store it. A factory may return None."""
     complete = partial(binding.with_defaults, collection.name, declared=Declarations())
-    names, level = path.split("."), "local" if collection._level else None
+    names, level = path.split("."), sampling_level(collection)
     ids = [each.id for each in sample(collection, path) if defaults.lacks(each.to_dict(), names)]
     for each in collection.get_many(ids, consistency=level) if ids else ():
         if each is not None and defaults.started(complete, [path], each) is not each:

@@ -10,8 +10,7 @@ from velocity._core.engine import QueryResult, decoded_size
 from velocity._core.errors import PerformanceWarning, QueryTimeoutError
 from velocity._core.plurals import counted
 from velocity._core.usage import warn_application
-from velocity.py.api.checks.usage import QUERIES, query_of
-from velocity.py.api.methods import METHODS, Call
+from velocity.py.api.methods import CALL_CHECKS, METHODS, Call
 from velocity.py.api.reads.cursor import Batch, Batches
 from velocity.py.mongodb.client.transfer import Transfer, is_measuring
 from velocity.py.monitoring.call_stats import SLOW_KEPT, report_slow_query
@@ -48,14 +47,13 @@ class ExcessLog:
 
     def run(self, call: Call) -> Any:
         """Run a public call, and measure it if it has a filter or a pipeline."""
-        name, args, kwargs = call.method.name, call.args, call.kwargs
-        if name not in QUERIES or not call.method.bounded:  # the others read in batches
-            return call.run()
+        checks = CALL_CHECKS.get(name := call.method.name)
+        if checks is None or checks.query is None or not call.method.bounded:
+            return call.run()  # a cursor is measured in batches
         if name == "explain":
             return _explained(call.run)
-        parameters = call.function.__code__.co_varnames[1:] if args else ()
-        sort = dict(zip(parameters, args), **kwargs).get("sort")
-        subject = Subject(call.handle.name, name, query_of(name, args, kwargs), sort)
+        given = checks.by_name(call.args, call.kwargs)
+        subject = Subject(call.handle.name, name, given.get(checks.query), given.get("sort"))
         return self.measure(subject, call.run)
 
     def measure[T](self, subject: Subject, run: Callable[[], T]) -> T:

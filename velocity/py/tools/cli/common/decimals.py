@@ -11,9 +11,9 @@ from decimal import Decimal
 from functools import cache, cached_property
 from typing import Any
 
+from velocity._core.engine import checked_query
 from velocity._core.errors import QueryError
 from velocity._core.usage import advisory, unchecked
-from velocity.py.api.checks.usage import checked_query
 from velocity.py.api.collection import Collection
 from velocity.py.language.arguments import ANY_ORDER
 from velocity.py.schema.field_type import FieldType

@@ -1,0 +1,132 @@
+# The usage checks of a call of any handle, which passes what remains of them to py/api/checks.
+# Included by engine.pyx.
+
+cpdef object checked_query(object handle, object query, bint may_wait=True):
+    return handle._checked_query(query, may_wait) if needs_review(handle, query) else query
+
+
+cdef bint needs_review(object handle, object query) except -1:
+    """Make the checks that need only a filter or a pipeline. Return whether others remain."""
+    if isinstance(query, (list, tuple)):
+        check_skips(query, ROWS_OF_COLLECTION, 0)
+        if not query or not isinstance(query[0], dict):
+            return False
+        if has_joins(query) and getattr(handle, "_bindings", None):
+            return is_checked()
+        query = (<dict>query[0]).get("$match")
+    cdef Findings known = handle._findings
+    return not has_plain_operands(query, known) and has_open_operands(query, handle._native_types,
+                                                                      known)
+
+
+cpdef bint has_joins(object stages) except -1:
+    for stage in stages:
+        if isinstance(stage, dict) and not NESTING.isdisjoint(stage):
+            return True
+    return False
+
+
+cdef bint are_ordinary(object values) except -1:
+    """Whether these arguments of a call by id certainly pass its checks."""
+    for each in values:
+        if not (each is None or type(each) in (str, int, float, bool) or is_ordinary_update(each)):
+            return False
+    return True
+
+
+cdef tuple with_argument(tuple args, dict kwargs, Py_ssize_t at, str name, object value):
+    if at < len(args):
+        return args[:at] + (value,) + args[at + 1:]
+    kwargs[name] = value
+    return args
+
+
+@cython.final
+cdef class CallChecks:
+    cdef object of_arguments
+    cdef tuple names
+    cdef bint writes, takes_update, is_by_id
+    cdef readonly str query
+    cdef Py_ssize_t query_at
+
+    def __init__(self, method, tuple names, of_arguments):
+        self.of_arguments, self.names = of_arguments, names
+        self.writes, self.takes_update = method.writes_documents, method._takes_update
+        self.is_by_id = method.by_id == "one"
+        for name in ("filter", "pipeline"):
+            if name in names:
+                self.query, self.query_at = name, names.index(name)
+
+    cpdef dict by_name(self, tuple args, dict kwargs):
+        return dict(zip(self.names, args), **kwargs)
+
+    def apply(self, handle, tuple args, dict kwargs, bint may_wait=True):
+        if self.takes_update:
+            given = args[1] if len(args) > 1 else kwargs.get(self.names[1])
+            if (made := without_unset(given)) is not given:
+                args = with_argument(args, kwargs, 1, self.names[1], made)
+        if self.of_arguments is not None and not (
+                self.is_by_id and are_ordinary(args)
+                and (not kwargs or are_ordinary(kwargs.values()))):
+            self.of_arguments(handle, *args, **kwargs)
+        if self.writes:
+            check_write(handle)
+        if self.query is None and not self.takes_update:
+            return args
+        if (<Findings?>handle._findings).may_be_strict:
+            arguments = self.by_name(args, kwargs)
+            if self.takes_update:  # its name may be that of a projection
+                arguments["update"] = arguments.pop(self.names[1], None)
+            handle._check_paths(arguments, may_wait)
+        if self.query is not None:
+            given = args[self.query_at] if self.query_at < len(args) else kwargs.get(self.query)
+            if (made := checked_query(handle, given, may_wait)) is not given:
+                args = with_argument(args, kwargs, self.query_at, self.query, made)
+        return args
+
+
+@cython.final
+cdef class OperationChecks:
+    cdef object of_paths
+
+    def __init__(self, of_paths):
+        self.of_paths = of_paths
+
+    def apply(self, db, tuple args, dict kwargs, bint may_wait=True):
+        for name, operations in kwargs.items():
+            kwargs[name] = self.all_checked(db, operations, may_wait)
+        args = tuple([self.all_checked(db, operations, may_wait) for operations in args])
+        check_write(db)
+        return args
+
+    cdef object all_checked(self, object db, object operations, bint may_wait):
+        """Check a list at once, and any other iterable as it is read."""
+        if isinstance(operations, (list, tuple)):
+            return [self.checked(db, may_wait, each) for each in operations]
+        if isinstance(operations, (str, Mapping)) or not isinstance(operations, Iterable):
+            return operations
+        return map(partial(self.checked, db, may_wait), operations)
+
+    cpdef object checked(self, object db, bint may_wait, object operation):
+        """Check a BatchOperation or a comparison. The batch reports a malformed one."""
+        if isinstance(operation, dict):
+            check_condition((<dict>operation).get("fields"))
+            return operation
+        fields = getattr(operation, "fields", None)
+        if (kind := getattr(operation, "kind", None)) is None:
+            if fields is not None:
+                check_condition(fields)
+            return operation
+        filter, update = operation.filter, None
+        if kind == "update":
+            if (update := without_unset(fields)) is not fields:
+                operation = operation.__replace__(fields=update)
+            if filter is None:
+                check_update(update, operation.id)
+            else:
+                check_filtered_write(filter, update)
+        elif filter is None and fields is not None and not is_ordinary_update(fields):
+            check_replacement(operation.collection, operation.id, fields)
+        if (filter is None and only_assigns(update)) or not is_checked():
+            return operation
+        return self.of_paths(db, operation, update, may_wait)
