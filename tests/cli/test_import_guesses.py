@@ -209,12 +209,9 @@ def test_doubtful_rows_are_reported(load):
     assert "line 4 resembles a row of totals" in load(ALL_DATA["a row named total"]).messages
     assert "line 3: the row repeats the header in another" in load("a,b\n1,2\nb,a\n3,4\n").messages
     assert "the file is empty" in load("").messages
-    assert (
-        "header ('Ann', 'Oslo'). If it is data, use --header"
-        in load("Ann,Oslo\nBo,Rome\n").messages
-    )
-    assert '("") are imported as null. Use --no-guess' in load('a,b\n"",1\n').messages
-    assert "as do numbers in 'b'" in load("a,b\n3.10,250.00\n").messages
+    for correct in "name,city\nBo,Rome\n", 'a,b\n"",1\n', "a,b\n3.10,250.00\n":
+        assert not load(correct).messages
+    assert "as do numbers in 'b'" in load("a,b\n3.10,2.10\n3.9,2.9\n").messages
     assert "apostrophe" in load("a,b\n'=1,2\n").messages
 
 

@@ -121,14 +121,14 @@ class Comparison:
             assert self.call(verb, filter) == len(matches)
         elif verb == "find":
             offset = self.rng.choice([0, 0, 3]) if sort or not filter else 0
-            found = self.call(verb, filter, sort, limit, offset, fields)
+            found = self.call(verb, filter, sort=sort, limit=limit, offset=offset, fields=fields)
             self.check(found, matches, sort, offset, limit or len(matches))
             assert found.has_more == (limit is not None and offset + limit < len(matches))
             assert found.total == len(matches)
             for each in found[:5]:
                 self.same(each, fields)
         elif verb == "find_one":
-            found = self.call(verb, filter, sort, fields=fields)
+            found = self.call(verb, filter, sort=sort, fields=fields)
             self.check([] if found is None else [found], matches, sort, 0, 1)
             if found is not None:
                 self.same(found, fields)
@@ -138,7 +138,8 @@ class Comparison:
     def claim(self, verb, filter, sort, matches):
         update, new = self.rng.choice(UPDATES), self.rng.random() < 0.5
         deletes = verb == "find_one_and_delete"
-        found = self.call(verb, filter, *((sort,) if deletes else (update, sort, False, new)))
+        options = {} if deletes else {"update": update, "return_new": new}
+        found = self.call(verb, filter, sort=sort, **options)
         self.check([] if found is None else [found], matches, sort, 0, 1)
         if found is None:
             return

@@ -60,7 +60,7 @@ users.update("a", users["b"], exclude_unset=False)
 db["users"].update("a", stages, array_filters=low)
 db["users"].update_where({}, stages, array_filters=low)
 db.batch([velocity.BatchOperation("update", "users", "a", stages, array_filters=low)])
-assert_type(users.find_one_and_update({}, stages, [("age", -1)], ttl=60), Optional[User])
+assert_type(users.find_one_and_update({}, stages, sort=[("age", -1)], ttl=60), Optional[User])
 
 queue = db.queue("users", type=User)
 bare: velocity.Queue = queue
