@@ -81,8 +81,8 @@ def test_import_options(cluster, run, tmp_path, level):
     assert "line 2: " in printed.err and "because their id exists: 1\n" in printed.err
     expected = {"a": 0, "b": 2, "d": 5}
     eventually(lambda: {each.id: each["n"] for each in jobs.scan()} == expected)
-    assert run("import", "jobs.csv", "-c", "jobs", "--auto-id").out == "3 documents imported\n"
-    eventually(lambda: len(jobs) == 6)
+    assert run("import", "jobs.csv", "-c", "jobs", "--auto-id").out == "2 documents imported\n"
+    eventually(lambda: len(jobs) == 5)
 
 
 def test_repeated_import_generates_the_same_ids(cluster, run, tmp_path, monkeypatch):

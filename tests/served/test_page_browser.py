@@ -216,7 +216,7 @@ def test_empty_and_error_states(browser, url):
         (data(url, "users", filter="{n"), "invalid JSON"),
         (data(url, "users", filter="{id: 'u001'}"), "Use '_id'"),
         (data(url, "user"), "does not exist"),
-        (f"{url}#100%", "'100%' does not exist"),
+        (f"{url}#/data?collection=100%", "'100%' does not exist"),
     ):
         browser.ask(f"location.href = {json.dumps(address)}")
         browser.until_text("#documents", text)

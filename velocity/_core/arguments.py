@@ -5,6 +5,7 @@ from typing import Any
 
 from velocity._core.errors import SchemaError
 from velocity._core.foreign import Default, plain
+from velocity._core.limits import checked
 
 
 class AnyTies(tuple[tuple[str, int], ...]):
@@ -47,6 +48,22 @@ def each(items: Iterable[Any], verb: str, what: str) -> Iterator[Any]:
 def is_absent(argument: Any) -> bool:
     """Whether a filter or a sort is None or empty."""
     return argument is None or (isinstance(argument, (Mapping, list, tuple)) and not argument)
+
+
+def with_lists(argument: Any) -> Any:
+    """Replace the iterators in an argument with lists, as a client does when it sends them."""
+
+    def listed(value: Any) -> Any:
+        if isinstance(value, dict):
+            return {name: listed(item) for name, item in value.items()}
+        if type(value) in (list, tuple):
+            return type(value)([listed(item) for item in value])
+        return [listed(item) for item in checked(value)] if isinstance(value, Iterator) else value
+
+    try:
+        return listed(argument)
+    except RecursionError:  # the call rejects such nesting
+        return argument
 
 
 def has_id_order(filter: Any, sort: Any) -> bool:

@@ -883,7 +883,7 @@ class EditProgram:
     """An update that is encoded for one collection: the fields of an "edit" operation."""
 
 def without_unset(update: Any) -> Any:
-    """Reduce a pydantic instance, as an update or in its $set, to the fields that were set."""
+    """Reduce a pydantic instance, as an update or in a $set, to the fields that were set."""
 
 def simple_update_fields(document: Document, update: Any) -> dict[str, Any] | None:
     """Return the fields that $set and $inc assign in a document, or None if the update is invalid

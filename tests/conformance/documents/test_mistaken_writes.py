@@ -79,6 +79,8 @@ def mistaken_batches(part):
         (SET, BatchOperation("update", "users", filter={}, fields=DOTTED)),
         (OWN_ID, BatchOperation("insert", "users", "new", OTHER_ID)),
         (PART, BatchOperation("put", "users", "ada", part)),
+        (OWN_ID, BatchOperation("replace", "users", filter={}, fields=OTHER_ID)),
+        (PART, BatchOperation("replace", "users", filter={"name": "Ada"}, fields=part)),
     ]
     for error, each in operations:
         yield error, "batch", ([fine, each],), {}

@@ -3,6 +3,7 @@
 import copy
 import dataclasses
 import pickle
+from collections import OrderedDict
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, date, datetime
 from typing import TypedDict
@@ -181,6 +182,8 @@ def test_patch_model_in_other_calls(db, tasks):
 
     for write in (
         lambda: db.update("c", "a", fields=patch),
+        lambda: db.update("c", "a", OrderedDict({"$set": patch})),
+        lambda: db.update("c", "a", [{"$set": patch}]),
         lambda: db.batch([operation]),
         lambda: db.transact([], [operation]),
         lambda: db.run_transaction(lambda tx: tx.update("c", "a", patch)),

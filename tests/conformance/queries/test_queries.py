@@ -274,6 +274,7 @@ def test_invalid_filter_changes_nothing(jobs, query, named):
         ({"sort": "a..b"}, "sort.*a..b"),
         ({"sort": "-"}, "sort"),
         ({"sort": ["a", "-a"]}, "sort .*'a' more than once"),
+        ({"sort": ["-_id", "_id"]}, "sort .*'_id' more than once"),
         ({"sort": 5}, "sort.*int"),
         ({"sort": [("a", 2)]}, "sort item 0"),
         ({"sort": [5]}, "sort item 0"),

@@ -27,6 +27,7 @@ WRITES = [
     lambda c: c.find_one_and_delete({}, sort="rol"),
     lambda c: c.find_one_and_update(OTHERS, {"role": "guest"}),
     lambda c: c.update("a", UNSET),
+    lambda c: c.update("new", UNSET, upsert=True),
     lambda c: c.update("a", [{"$set": {"role": "$rol"}}]),
 ]
 
@@ -54,6 +55,17 @@ def test_a_collection(db):
             with rejected():
                 call(users)
     assert users["a"].version == 1
+
+
+def test_an_iterator_hides_no_path(db):
+    for call in (
+        lambda: db["c"].delete_where({"$or": iter([OTHERS])}),
+        lambda: db["c"].aggregate(iter([{"$match": OTHERS}])),
+        lambda: db.batch([BatchOperation("delete", "c", filter={"$or": iter([OTHERS])})]),
+    ):
+        with pytest.raises(QueryError):
+            call()
+    assert "a" in db["c"]
 
 
 def test_an_export(db, tmp_path):

@@ -31,7 +31,7 @@ from collections.abc import Iterable, Mapping
 from functools import partial
 
 cdef object AnyTies, is_checked  # in C variables, because every query reads them
-from velocity._core.arguments import AnyTies, as_object, each, has_id_order, name_bytes
+from velocity._core.arguments import AnyTies, as_object, each, has_id_order, name_bytes, with_lists
 from velocity._core.foreign import plain, showing_id
 from velocity._core.reprs import lazy_repr, query_result_repr
 from velocity._core.suggestions import similar

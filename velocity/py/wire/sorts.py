@@ -39,7 +39,7 @@ def received_sort(sort: Any) -> Any:
     """Undo `sent_sort`, so that plans and logs are those of the caller's form."""
     if isinstance(sort, (list, dict)) and 1 < len(sort) <= SORT_FIELDS_MAX:
         *fields, last = sort
-        if last == ID and isinstance(sort, list):
+        if last == ID and isinstance(sort, list) and not any(map(_BY_ID.__contains__, fields)):
             return fields[0] if len(fields) == 1 and isinstance(fields[0], str) else fields
         if last == ID and isinstance(sort, dict) and type(sort[ID]) is int and sort[ID] == 1:
             return {path: sort[path] for path in fields}

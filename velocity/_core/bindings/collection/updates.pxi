@@ -63,13 +63,26 @@ cdef bint has_operators(object fields):
 
 
 cpdef object without_unset(object update):
-    """Reduce a pydantic instance, as an update or in its $set, to the fields that were set."""
+    """Reduce a pydantic instance, as an update or in a $set, to the fields that were set."""
     if type(update) is dict:
-        changes = (<dict>update).get("$set")
-        if changes is None or type(changes) is dict:
-            return update
-        return update if (made := without_unset(changes)) is changes else update | {"$set": made}
-    names = None if type(update) is list else getattr(update, "model_fields_set", None)
+        return with_set_fields(update, "$set")
+    if isinstance(update, (list, tuple)):
+        stages = [with_set_fields(with_set_fields(each, "$set"), "$addFields") for each in update]
+        return update if all([a is b for a, b in zip(stages, update)]) else stages
+    return set_fields(with_set_fields(update, "$set"))
+
+
+cdef inline object with_set_fields(object update, str operator):
+    if type(update) is not dict and not isinstance(update, Mapping):
+        return update
+    changes = (<dict>update).get(operator) if type(update) is dict else update.get(operator)
+    if changes is None or type(changes) is dict or (made := set_fields(changes)) is changes:
+        return update
+    return {**update, operator: made}
+
+
+cdef object set_fields(object update):
+    names = getattr(update, "model_fields_set", None)
     if not isinstance(names, set) or names >= type(update).model_fields.keys():
         return update
     return update.model_dump(**{"include": set(names)})  # a keyword of Cython

@@ -80,9 +80,9 @@ cdef inline int check_encoded(CollectionBase c, object id, object fields) except
 
 
 cdef int check_condition(object expected) except -1:
-    if is_ordinary_update(expected) or is_stored(expected) or not isinstance(expected, Mapping):
+    if expected is None or is_ordinary_update(expected) or is_stored(expected):
         return 0
-    if (name := dotted_name(expected)) is not None:
+    if isinstance(expected, Mapping) and (name := dotted_name(expected)) is not None:
         reject(QueryError(
             f"a comparison takes only top-level fields, got {name!r:.80}",
             remedy="Compare the entire top-level field, or use find_one_and_update with a filter"))
@@ -92,8 +92,7 @@ cdef int check_condition(object expected) except -1:
 cpdef int check_swap(object collection, object id, object expected, object value, object version,
                      object replace, object revision) except -1:
     """Check the arguments of compare_and_swap."""
-    if expected is not None:
-        check_condition(expected)
+    check_condition(expected)
     if replace or (expected is None and not version and revision is None):
         return check_replacement(collection, id, value)
     if type(value) is not dict and without_unset(value) is not value:

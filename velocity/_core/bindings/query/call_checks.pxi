@@ -1,6 +1,9 @@
 # The usage checks of a call of any handle, which passes what remains of them to py/api/checks.
 # Included by engine.pyx.
 
+from cpython.iterator cimport PyIter_Check
+
+
 cpdef object checked_query(object handle, object query, bint may_wait=True):
     return handle._checked_query(query, may_wait) if needs_review(handle, query) else query
 
@@ -9,11 +12,11 @@ cdef bint needs_review(object handle, object query) except -1:
     """Make the checks that need only a filter or a pipeline. Return whether others remain."""
     if isinstance(query, (list, tuple)):
         check_skips(query, ROWS_OF_COLLECTION, 0)
-        if not query or not isinstance(query[0], dict):
+        if not query or not isinstance(query[0], (dict, Mapping)):
             return False
         if has_joins(query) and getattr(handle, "_bindings", None):
             return is_checked()
-        query = (<dict>query[0]).get("$match")
+        query = query[0].get("$match")
     cdef Findings known = handle._findings
     return not has_plain_operands(query, known) and has_open_operands(query, handle._native_types,
                                                                       known)
@@ -21,7 +24,27 @@ cdef bint needs_review(object handle, object query) except -1:
 
 cpdef bint has_joins(object stages) except -1:
     for stage in stages:
-        if isinstance(stage, dict) and not NESTING.isdisjoint(stage):
+        if isinstance(stage, (dict, Mapping)) and not NESTING.isdisjoint(stage):
+            return True
+    return False
+
+
+cdef object without_iterators(object query, bint may_wait):
+    """Some backends would read an iterator only after the checks."""
+    if not may_have_iterators(query, 0):
+        return query
+    if not may_wait:  # the call is repeated with the same arguments
+        raise WouldBlock()
+    return with_lists(query)
+
+
+cdef bint may_have_iterators(object value, int depth) except -1:
+    if not isinstance(value, (dict, list, tuple)):
+        return PyIter_Check(value)
+    if depth > PIPELINE_DEPTH_MAX:
+        return True
+    for each in (<dict>value).values() if isinstance(value, dict) else value:
+        if may_have_iterators(each, depth + 1):
             return True
     return False
 
@@ -34,7 +57,13 @@ cdef bint are_ordinary(object values) except -1:
     return True
 
 
+cdef inline object argument(tuple args, dict kwargs, Py_ssize_t at, str name):
+    return args[at] if at < len(args) else kwargs.get(name)
+
+
 cdef tuple with_argument(tuple args, dict kwargs, Py_ssize_t at, str name, object value):
+    if value is argument(args, kwargs, at, name):
+        return args
     if at < len(args):
         return args[:at] + (value,) + args[at + 1:]
     kwargs[name] = value
@@ -62,9 +91,11 @@ cdef class CallChecks:
 
     def apply(self, handle, tuple args, dict kwargs, bint may_wait=True):
         if self.takes_update:
-            given = args[1] if len(args) > 1 else kwargs.get(self.names[1])
-            if (made := without_unset(given)) is not given:
-                args = with_argument(args, kwargs, 1, self.names[1], made)
+            update = without_unset(argument(args, kwargs, 1, self.names[1]))
+            args = with_argument(args, kwargs, 1, self.names[1], update)
+        if self.query is not None:
+            query = without_iterators(argument(args, kwargs, self.query_at, self.query), may_wait)
+            args = with_argument(args, kwargs, self.query_at, self.query, query)
         if self.of_arguments is not None and not (
                 self.is_by_id and are_ordinary(args)
                 and (not kwargs or are_ordinary(kwargs.values()))):
@@ -79,9 +110,8 @@ cdef class CallChecks:
                 arguments["update"] = arguments.pop(self.names[1], None)
             handle._check_paths(arguments, may_wait)
         if self.query is not None:
-            given = args[self.query_at] if self.query_at < len(args) else kwargs.get(self.query)
-            if (made := checked_query(handle, given, may_wait)) is not given:
-                args = with_argument(args, kwargs, self.query_at, self.query, made)
+            query = checked_query(handle, query, may_wait)
+            args = with_argument(args, kwargs, self.query_at, self.query, query)
         return args
 
 
@@ -112,21 +142,23 @@ cdef class OperationChecks:
         if isinstance(operation, dict):
             check_condition((<dict>operation).get("fields"))
             return operation
-        fields = getattr(operation, "fields", None)
-        if (kind := getattr(operation, "kind", None)) is None:
-            if fields is not None:
-                check_condition(fields)
+        fields, update = getattr(operation, "fields", None), None
+        if not hasattr(operation, "array_filters"):
+            check_condition(fields)
             return operation
-        filter, update = operation.filter, None
-        if kind == "update":
+        id, filter = operation.id, operation.filter
+        if filter is not None and isinstance(filter, Mapping):
+            if (filter := without_iterators(filter, may_wait)) is not operation.filter:
+                operation = operation.__replace__(filter=filter)
+            id = filter.get("_id")
+        if operation.kind == "update":
             if (update := without_unset(fields)) is not fields:
                 operation = operation.__replace__(fields=update)
-            if filter is None:
-                check_update(update, operation.id)
-            else:
-                check_filtered_write(filter, update)
-        elif filter is None and fields is not None and not is_ordinary_update(fields):
-            check_replacement(operation.collection, operation.id, fields)
+            check_update(update, id)
+        elif fields is not None and not is_ordinary_update(fields):
+            if filter is not None and type(fields) is Document:  # which the filter may match
+                id = (<Document>fields).id
+            check_replacement(operation.collection, id, fields)
         if (filter is None and only_assigns(update)) or not is_checked():
             return operation
         return self.of_paths(db, operation, update, may_wait)

@@ -21,9 +21,9 @@ cdef bint check_skips(object stages, row_order given, int depth) except -1:
     if not isinstance(stages, (list, tuple)) or depth > PIPELINE_DEPTH_MAX:
         return is_ordered
     for stage in stages:
-        if not isinstance(stage, dict):
+        if not isinstance(stage, (dict, Mapping)):
             continue
-        for name, spec in (<dict>stage).items():
+        for name, spec in stage.items():
             if name == "$match":  # a collection is in id order, unless a query selects from it
                 is_ordered &= not (is_first and (type(spec) is dict or isinstance(spec, Mapping))
                                    and len(spec))

@@ -519,6 +519,7 @@ cdef class MatchWriter(QueryBase):
         cdef uint8_t stack[BODY_STACK_BYTES]
         cdef int64_t now = clock_wall_ns()
         check_write(self)
+        check_update_paths(self, fields)
         buffer_borrow(&body, stack, sizeof(stack))
         try:
             if (array_filters is None and consistency is None

@@ -80,12 +80,18 @@ def compare_and_swap(
     check_swap(handle.name, id, expected, value, expected_version, replace, expected_revision)
 
 
-@_checks("cursor", "explain", "find_one")
+@_checks("cursor", "explain")
 def find(handle: Any, filter: Any = None, *misplaced: Any, **options: Any) -> None:
     if misplaced:
         raise misplaced_arguments()
     if "offset" in options:
         check_offset(filter, options.get("sort"), options["offset"])
+
+
+@_checks()
+def find_one(handle: Any, filter: Any = None, *misplaced: Any, **options: Any) -> None:
+    if misplaced:
+        raise misplaced_arguments()
 
 
 @_checks()

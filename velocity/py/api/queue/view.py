@@ -4,17 +4,15 @@ import inspect
 import re
 import sys
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import suppress
 from functools import cache, partial
 from types import SimpleNamespace
 from typing import Any
 
-from velocity._core.arguments import has_id_order
+from velocity._core.arguments import has_id_order, with_lists
 from velocity._core.document import Document
 from velocity._core.engine import QueryResult
 from velocity._core.errors import NotFoundError, QueryError
 from velocity._core.filter import Filter
-from velocity._core.limits import checked
 from velocity._core.reprs import lazy_repr
 from velocity.py.api.backend import DocumentScan
 from velocity.py.api.collection import Collection
@@ -93,20 +91,9 @@ def _signature(name: str) -> inspect.Signature:
 
 
 def _read_iterators(given: dict[str, Any]) -> None:
-    """Replace the iterators in a query with lists, as a client does when it sends them."""
-    for name in given.keys() & {"filter", "sort", "fields", "pipeline"}:
-        with suppress(RecursionError):  # the collection rejects such nesting
-            given[name] = _listed(given[name])
-
-
-def _listed(value: Any) -> Any:
-    if isinstance(value, dict):
-        return {name: _listed(item) for name, item in value.items()}
-    if type(value) in (list, tuple):
-        return type(value)([_listed(item) for item in value])
-    if isinstance(value, Iterator):
-        return [_listed(item) for item in checked(value)]
-    return value
+    """The checks of the call have done this for its filter or pipeline."""
+    for name in given.keys() & {"sort", "fields"}:
+        given[name] = with_lists(given[name])
 
 
 def _only_jobs(
