@@ -131,6 +131,21 @@ def test_a_typed_handle(db):
     assert users["a"].role == "admin"
 
 
+def test_an_awaited_call_reads_an_iterator_once(scratch):
+    def others():
+        return {"role": {"$nin": iter(["admin"])}}
+
+    async def main():
+        async with scratch.open_async() as db:
+            users = await db.create_collection("c", schema())
+            await users.put("a", ADMIN)
+            assert await users.find_one_and_delete(others()) is None
+            await db.batch([BatchOperation("delete", "c", filter=others())])
+            return await users.count()
+
+    assert run_async(main()) == 1
+
+
 def test_asyncio(scratch):
     async def main():
         async with scratch.open_async() as db:

@@ -29,12 +29,15 @@ cpdef bint has_joins(object stages) except -1:
     return False
 
 
-cdef object without_iterators(object query, bint may_wait):
-    """Some backends would read an iterator only after the checks."""
+cdef object without_iterators(object handle, object query, bint may_wait):
+    """Some backends would read an iterator only after the checks. A call that may be repeated in a
+    thread must not consume one.
+    """
     if not may_have_iterators(query, 0):
         return query
-    if not may_wait:  # the call is repeated with the same arguments
+    if not may_wait or getattr(handle, "_waiting", None) is not None:
         raise WouldBlock()
+    before_commit_wait()
     return with_lists(query)
 
 
@@ -94,7 +97,8 @@ cdef class CallChecks:
             update = without_unset(argument(args, kwargs, 1, self.names[1]))
             args = with_argument(args, kwargs, 1, self.names[1], update)
         if self.query is not None:
-            query = without_iterators(argument(args, kwargs, self.query_at, self.query), may_wait)
+            query = argument(args, kwargs, self.query_at, self.query)
+            query = without_iterators(handle, query, may_wait)
             args = with_argument(args, kwargs, self.query_at, self.query, query)
         if self.of_arguments is not None and not (
                 self.is_by_id and are_ordinary(args)
@@ -148,7 +152,7 @@ cdef class OperationChecks:
             return operation
         id, filter = operation.id, operation.filter
         if filter is not None and isinstance(filter, Mapping):
-            if (filter := without_iterators(filter, may_wait)) is not operation.filter:
+            if (filter := without_iterators(db, filter, may_wait)) is not operation.filter:
                 operation = operation.__replace__(filter=filter)
             id = filter.get("_id")
         if operation.kind == "update":
