@@ -66,18 +66,17 @@ def call(rng, current):
         usual = name == "plain" and rng.random() < 0.9
         update = random_updates.update(rng, current(name, id)) if usual else rng.choice(OPERATORS)
         return "update", (name, id, update), ttl
-    if verb == "find":
-        page = {"sort": ["u", "_id"], "limit": rng.choice([None, 1, 2])}
-        return verb, (name, {"u": {"$gt": 0}}), page
     arguments = {
         "commit": (),
         "rollback": (),
         "__exit__": (rng.choice([None, None, KeyError]), None, None),
+        "find": (name, {"u": {"$gt": 0}}),
         "count": (name, {"u": 1}),
         "scan": (name,),
         "compare_and_swap": (name, id, {"u": 1}, {"u": 2}),
     }
-    return verb, arguments.get(verb, (name, id)), {}
+    page = {"sort": ["u", "_id"], "limit": rng.choice([None, 1, 2])}
+    return verb, arguments.get(verb, (name, id)), page if verb == "find" else {}
 
 
 def described(result):
