@@ -7,7 +7,7 @@ import signal
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, suppress
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -257,11 +257,12 @@ def test_a_handler_that_returns_after_its_time_limit_has_failed(run, stored):
         outcomes = []
         scene.queue.configure(time_limit=2, **stored)
         id = scene.queue.put(0)
+        began = datetime.now(UTC)  # a worker counts the limit from its request, before `started`
         await scene.work(handler)
         await until(lambda: outcomes)
         info = scene.queue.get(id)
         assert (outcomes, info.attempts, info.error) == ([False], 1, "the time limit was exceeded")
-        assert info.due - info.started >= timedelta(seconds=2 + stored.get("backoff", 0.9))
+        assert info.due - began >= timedelta(seconds=2 + stored.get("backoff", 0.9))
 
     run(test)
 
