@@ -537,6 +537,7 @@ class OperationChecks:
     def apply(
         self, db: Any, args: tuple[Any, ...], kwargs: dict[str, Any], may_wait: bool = True
     ) -> tuple[Any, ...]: ...
+    def checked(self, db: Any, may_wait: bool, operation: Any) -> Any: ...
 
 def checked_query(handle: Any, query: Any, may_wait: bool = True) -> Any:
     """Return a filter or a pipeline with the operands that the schema converts, or reject it."""
@@ -547,6 +548,7 @@ def check_paths(
     """Reject the paths that a strict schema lacks."""
 
 def has_joins(stages: Sequence[Any]) -> bool: ...
+def is_output(stage: object) -> bool: ...
 
 ASSIGNING_OPERATORS: frozenset[str]
 

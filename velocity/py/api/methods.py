@@ -11,9 +11,9 @@ from enum import Enum
 from functools import partial, wraps
 from typing import Any, Literal, NamedTuple
 
-from velocity._core.engine import CallChecks, OperationChecks, as_parts
+from velocity._core.engine import CallChecks, OperationChecks, as_parts, is_output
 from velocity._core.limits import Limits
-from velocity.py.api.checks.arguments import CHECKS, is_output
+from velocity.py.api.checks.arguments import CHECKS
 from velocity.py.api.checks.usage import reviewed_operation
 from velocity.py.records.frozen import frozen_dataclass
 

@@ -29,6 +29,14 @@ cpdef bint has_joins(object stages) except -1:
     return False
 
 
+cpdef bint is_output(object stage) except -1:
+    return isinstance(stage, Mapping) and ("$out" in stage or "$merge" in stage)
+
+
+cdef inline bint has_output(object query) except -1:
+    return isinstance(query, (list, tuple)) and any(map(is_output, query))
+
+
 cdef object without_iterators(object handle, object query, bint may_wait):
     """Some backends would read an iterator only after the checks. A call that may be repeated in a
     thread must not consume one.
@@ -104,7 +112,7 @@ cdef class CallChecks:
                 self.is_by_id and are_ordinary(args)
                 and (not kwargs or are_ordinary(kwargs.values()))):
             self.of_arguments(handle, *args, **kwargs)
-        if self.writes:
+        if self.writes or (self.query == "pipeline" and own_blocks() and has_output(query)):
             check_write(handle)
         if self.query is None and not self.takes_update:
             return args

@@ -4,7 +4,7 @@ Each has the name of its method, and takes the same arguments. It leaves missing
 the method.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from functools import wraps
 from typing import Any
 
@@ -14,8 +14,6 @@ from velocity._core.engine import (
     check_replacement,
     check_swap,
     check_update,
-    check_write,
-    own_blocks,
 )
 from velocity._core.usage import check_ids, check_offset, misplaced_arguments
 
@@ -92,16 +90,6 @@ def find(handle: Any, filter: Any = None, *misplaced: Any, **options: Any) -> No
 def find_one(handle: Any, filter: Any = None, *misplaced: Any, **options: Any) -> None:
     if misplaced:
         raise misplaced_arguments()
-
-
-@_checks()
-def aggregate(handle: Any, pipeline: Any = None, *_: Any, **options: Any) -> None:
-    if own_blocks() and isinstance(pipeline, (list, tuple)) and any(map(is_output, pipeline)):
-        check_write(handle)
-
-
-def is_output(stage: object) -> bool:
-    return isinstance(stage, Mapping) and ("$out" in stage or "$merge" in stage)
 
 
 @_checks("delete_where")
