@@ -89,9 +89,12 @@ class Full(WithOwnCollection):
             path, free = self.settings["data_dir"], NEXT_FILL if len(self._own) else FIRST_FILL
             eventually(lambda: mount(path, shutil.disk_usage(path).used + free, MS_REMOUNT))
         self._is_full = True
+        room = MAX_MEMORY
+        if not in_memory(self.settings):  # a compaction may free any part of the file system
+            room = max(room, shutil.disk_usage(self.settings["data_dir"]).total)
         for size in (1 << bits for bits in range(18, 1, -2)):
             with pytest.raises((velocity.MemoryLimitError, velocity.StorageError)) as refusal:
-                for _ in range(MAX_MEMORY // size):
+                for _ in range(room // size + 1):
                     self._add(size)
             assert in_memory(self.settings) or refusal.value.errno == errno.ENOSPC
 
