@@ -86,7 +86,8 @@ def test_entry_that_cannot_be_applied(site):
 
     survivor = best_of(site, *NODES)
     for command in backup, export, recover.replace("5210", str(index + 1)):
-        assert f"skipped call 1 of Raft log entry {index}" in site.execute(command, survivor).stderr
+        done = site.execute(command, survivor, code=1)
+        assert f"skipped call 1 of Raft log entry {index}" in done.stderr
     assert '"after"' in (site.directory / survivor / "cluster.jsonl").read_text()
     rebuild_from(site, survivor, NODES)
     site.verify("before", "after")
@@ -103,7 +104,7 @@ def test_corrupt_raft_log(site):
     assert "velocity repair" in site.execute(recover, code=1).stderr
     subprocess.run(move.split(), cwd=site.directory / "n1", check=True, timeout=DEADLINE)
     site.execute(repair, code=1)
-    assert f"skipped Raft log entry {indexes[1]}" in site.execute(recover).stderr
+    assert f"skipped Raft log entry {indexes[1]}" in site.execute(recover, code=1).stderr
     rebuild_from(site, "n1", NODES)
     site.verify("before", "after")
 
