@@ -75,6 +75,7 @@ def test_every_method_has_an_async_counterpart():
                 )
 
 
+@pytest.mark.needs("directory")
 def test_blocking_calls_run_outside_the_loop_thread(durable):
     """Blocking work runs on another thread, as shown by which thread consumes the arguments."""
 

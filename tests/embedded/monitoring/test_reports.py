@@ -28,6 +28,7 @@ def test_truncated_torn_tail_is_logged_at_open(tmp_path, caplog):
         assert last.name in text
 
 
+@pytest.mark.needs("directory")
 def test_taking_over_the_lock_of_a_killed_process_is_logged(persistent, caplog):
     holder = spawn("hold", str(persistent.path), "persistent")
     holder.read_ack()
