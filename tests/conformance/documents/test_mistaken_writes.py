@@ -5,12 +5,13 @@ import pickle
 from contextlib import nullcontext
 from dataclasses import dataclass
 
-import pydantic
 import pytest
 
 from support.waiting import run_async
 from velocity import BatchOperation, CASRequest, Compare, Document, QueryError, SchemaError
 from velocity._core.usage import unchecked
+
+pydantic = pytest.importorskip("pydantic")
 
 ADA = {"name": "Ada", "address": {"city": "London"}}
 DOTTED, OTHER_ID = {"address.city": "Paris"}, {"_id": "ann"}
