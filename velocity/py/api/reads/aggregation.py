@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, cast
 from weakref import WeakSet
 
 from velocity._core.codec import Codec
-from velocity._core.engine import pipeline_shape, unshared
+from velocity._core.engine import is_output, pipeline_shape, unshared
 from velocity._core.errors import MemoryLimitError, NotFoundError, QueryError, VelocityError
 from velocity._core.limits import Limits, budget, held_list
 from velocity._core.usage import unchecked
@@ -329,9 +329,8 @@ def stream(collection: Collection, pipeline: Any) -> Generator[Fields]:
     if pipeline_shape(pipeline, []) is None:
         pipeline = plain_pipeline(collection, pipeline)
     pipeline = _unshared(pipeline)  # the caller may modify its own
-    for stage in pipeline if isinstance(pipeline, list) else ():
-        if isinstance(stage, dict) and ("$out" in stage or "$merge" in stage):
-            raise QueryError("the pipeline of a cursor cannot have $out or $merge. Use aggregate()")
+    if isinstance(pipeline, list) and any(map(is_output, pipeline)):
+        raise QueryError("the pipeline of a cursor cannot have $out or $merge. Use aggregate()")
     compiled = _acquire(collection, pipeline, converted=True)
     try:
         compiled.input.is_lazy = True

@@ -4,6 +4,7 @@ import argparse
 import sys
 from typing import Any
 
+from velocity._core.engine import is_output
 from velocity.py.api.database import VelocityDB
 from velocity.py.external.backend import StorageBackend
 from velocity.py.tools.cli.common.database import collection_of, open_database
@@ -153,8 +154,7 @@ def run_aggregate(options: argparse.Namespace) -> int:
     pipeline = parse_argument(options.pipeline)
     if not isinstance(pipeline, list):
         raise InputError(f"the pipeline must be a JSON array, got {json_type(pipeline)}")
-    stages = {name for stage in pipeline if isinstance(stage, dict) for name in stage}
-    writes = stages & {"$out", "$merge"}
+    writes = any(map(is_output, pipeline))
     with open_for_writing(options) if writes else open_database(options, read_only=True) as db:
         collection = collection_of(db, options.collection)
         native_types = collection.native_types
