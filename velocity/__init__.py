@@ -291,10 +291,10 @@ _MODULE_OF = {
 }
 
 
-def _compile_operator(name: str, argument: Any, native_types: bool) -> Any:
+def _compile_operator(name: str, argument: Any) -> Any:
     from velocity.py.language.document_operators import COMPILERS
 
-    return COMPILERS[name](argument, native_types)
+    return COMPILERS[name](argument)
 
 
 def _build_frame(documents: list[Document]) -> Any:

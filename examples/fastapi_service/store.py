@@ -21,7 +21,7 @@ class Store:
 @asynccontextmanager
 async def open_store(directory: str) -> AsyncIterator[Store]:
     """Open the database. All workers may do this concurrently."""
-    async with velocity.aio.open(directory, share=True, native_types=True) as db:
+    async with velocity.aio.open(directory, share=True) as db:
         orders = await db.create_collection(
             "orders", type=Order, id_field="id", version_field="version", if_not_exists=True
         )

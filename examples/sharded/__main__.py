@@ -61,7 +61,7 @@ def documents_by_shard(url: str, collection: str) -> dict[str, int]:
 
 def run(directory: str, url: str, count: int) -> int:
     with (
-        velocity.open(directory, native_types=True) as embedded,
+        velocity.open(directory) as embedded,
         velocity.connect(url, timeout=60) as sharded,
     ):
         print(f"Loading {count:,} orders and {JOBS} jobs into an embedded database.")

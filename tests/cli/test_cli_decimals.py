@@ -25,7 +25,7 @@ ORDER = {
 def db(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     with velocity.open("shop", share=True) as db:
-        db.create_collection("orders", native_types=True).put("a", ORDER)
+        db.create_collection("orders").put("a", ORDER)
         yield db
 
 
@@ -87,7 +87,7 @@ def test_a_document_gets_the_types_of_the_collection(db, run, command, id):
 
 def test_the_schema_decides_in_an_empty_collection(db, run):
     schema = velocity.Schema().add_field("price", "decimal").add_field("weight", "float")
-    db.create_collection("items", schema, native_types=True)
+    db.create_collection("items", schema)
     run(f'put -c items a {{"price":{LONG},"weight":0.10}}')
     assert_same(db["items"]["a"].to_dict(), {"price": Decimal(LONG), "weight": 0.1})
 
@@ -179,7 +179,7 @@ def test_a_filter_finds_the_type_of_a_rare_value(db, run):
 def test_a_command_on_few_documents_does_not_scan(tmp_path, line):
     work_count_start()
     with velocity.open(tmp_path) as db:
-        orders = db.create_collection("orders", native_types=True)
+        orders = db.create_collection("orders")
         orders.put_many((id, ORDER) for id in ["a", *map(str, range(20_000))])
         if line.startswith("count"):
             orders.create_index("price")

@@ -44,7 +44,7 @@ def test_an_option_is_spelled_for_its_caller(content, flag, keyword, tmp_path):
 def test_native_types_are_an_argument_of_the_collection(tmp_path):
     content = "k,n\na,1.5\n"
     report = in_python(tmp_path, content, id_field="k", types={"n": "decimal"})
-    assert "with create_collection(..., native_types=True)" in report
+    assert "with create_collection(...)" in report
     assert "with --native-types" in imported(tmp_path, content, "--types n=decimal").messages
 
 

@@ -40,7 +40,7 @@ def nodes(tmp_path):
 def load(nodes, level="strong", count=COUNT, repeats=1):
     rng = random.Random(1)
     with nodes.connect() as db:
-        files = retried(lambda: db.create_collection("files", consistency=level, native_types=True))
+        files = retried(lambda: db.create_collection("files", consistency=level))
         for start in range(0, count, 16):
             ids = range(start, start + 16)
             batch = {f"f{n}": {"data": rng.randbytes(SIZE // repeats) * repeats} for n in ids}

@@ -28,7 +28,7 @@ def nodes(tmp_path):
 
 
 def filled(db, level="strong", count=COUNT, **options):
-    retried(lambda: db.create_collection("typed", native_types=True, if_not_exists=True))
+    retried(lambda: db.create_collection("typed", if_not_exists=True))
     users = db.create_collection("users", consistency=level)  # the cluster is upgraded by now
     for start in range(0, count, 10_000):
         users.put_many({f"u{n}": {"n": n} for n in range(start, start + 10_000)}, **options)

@@ -21,7 +21,7 @@ class User:
 
 @pytest.fixture
 def db():
-    with velocity.open(native_types=True) as db:
+    with velocity.open() as db:
         yield db
 
 

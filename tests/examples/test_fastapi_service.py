@@ -124,7 +124,7 @@ def test_revenue_is_exact_and_by_month(tmp_path):
         "2020-04-01T01:00+02:00": "shipped",
         "2021-01-01T00:00+00:00": "shipped",
     }
-    with velocity.open(tmp_path / "data", native_types=True) as db:
+    with velocity.open(tmp_path / "data") as db:
         db.create_collection("orders").add_many(
             {
                 "customer": "ada",

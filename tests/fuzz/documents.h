@@ -19,7 +19,6 @@
 
 static inline vel_names *names_make(uint32_t count) {
     vel_names *names = names_new();
-    names_enable_native_types(names);
     for (uint32_t i = 0, number; i < count; i++) {
         char name[8];
         int size = snprintf(name, sizeof name, "n%u", i);

@@ -253,7 +253,7 @@ def seed_native_types():
         [price, day, datetime(1926, 3, 1, 8), wide, [tiny, {"n0": huge}, price], Decimal("2.00")],
         [19.99, "2026-03-01", "1926-03-01T08:00:00.5", -(2**63), [1e-128, 1e161], "-2.50e1"],
     )
-    codec = Codec(native_types=True)
+    codec = Codec()
     a, b = (codec.encode({f"n{n}": value for n, value in enumerate(row)}) for row in rows)
     first, second = (len(body).to_bytes(2, "little") + body for body in (a, b))
     update = {"$inc": {"n0": wide, "n5": 1}, "$max": {"n2": day}, "$pull": {"n4": price}}

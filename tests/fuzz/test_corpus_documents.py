@@ -56,7 +56,7 @@ def filter(log, input):
                 {"$elemMatch": {"$ne": value}},
             ):
                 try:
-                    alone = Filter({name: condition}, native_types=True)
+                    alone = Filter({name: condition})
                 except QueryError:
                     continue
                 with suppress(*REFUSED):  # a regex on invalid UTF-8

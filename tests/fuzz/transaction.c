@@ -17,7 +17,10 @@ static void check_write(const vel_write *w, const uint8_t *data, size_t size) {
         size_t where;
         const char *why;
         CHECK(!body_validate(body.data, body.size, names_count(names), &where, &why));
-        CHECK(!where || body_has_native_types(body.data, body.size));  /* no inline name */
+        /* No name is inline, so `where` marks a native value, which a legacy collection rejects. */
+        names_set_legacy(names, true);
+        body.size = 0;
+        CHECK(!where || !body_adopt_inline(w->body, w->body + w->body_size, names, &body));
     }
     buffer_free(&body);
     names_free(names);

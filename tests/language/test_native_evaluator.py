@@ -16,7 +16,7 @@ DAY, NOON = date(1969, 12, 1), datetime(1969, 12, 1, 12)
 
 @pytest.fixture
 def db():
-    with velocity.open(native_types=True) as db:
+    with velocity.open() as db:
         yield db
 
 

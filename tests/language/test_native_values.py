@@ -19,7 +19,7 @@ AWARE = NOON.replace(tzinfo=UTC)
 @pytest.fixture
 def things():
     with velocity.open() as db, unusable_context():
-        things = db.create_collection("things", native_types=True)
+        things = db.create_collection("things")
         things.put("a", {})
         yield things
 

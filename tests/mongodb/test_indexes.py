@@ -47,7 +47,7 @@ def databases():
 
 @pytest.fixture(scope="module")
 def shops(databases):
-    pair = [each.create_collection("shops", native_types=True) for each in databases]
+    pair = [each.create_collection("shops") for each in databases]
     for collection in pair:
         for index in INDEXES:
             collection.create_index(index)
@@ -149,7 +149,7 @@ MISSING = ...
 
 @pytest.fixture(scope="module")
 def posts(databases):
-    return [each.create_collection("posts", native_types=True) for each in databases]
+    return [each.create_collection("posts") for each in databases]
 
 
 def post(value, **others):

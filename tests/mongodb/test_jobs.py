@@ -124,7 +124,7 @@ def test_the_fill_has_the_results_of_the_embedded_engine(db, monkeypatch):
     ]
 
     def result(db):
-        things = db.create_collection("filled", native_types=True)
+        things = db.create_collection("filled")
         things.put_many(documents, ttl=3600)
         things.create_index(["n", "~bool"], unique=True, where={"n": {"$lt": 50}})
         things.update_where({"n": {"$gte": 50}}, {"~bool": True})
@@ -139,7 +139,7 @@ def test_the_fill_has_the_results_of_the_embedded_engine(db, monkeypatch):
 
 def test_the_suspects_include_every_invalid_document(db):
     chance, values = random.Random(2), [None, *(v for each in VALID.values() for v in each)]
-    things = db.create_collection("suspects", native_types=True)
+    things = db.create_collection("suspects")
     things.put_many((f"a{n}", {"a": each}) for n, each in enumerate(values))
     things.put_many((f"b{n}", {"a": each, "_v": [1]}) for n, each in enumerate(values))
     things.put_many([("empty", {}), ("list", {"_v": [1]})])

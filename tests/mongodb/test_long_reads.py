@@ -101,7 +101,7 @@ def interrupted(cluster, cursor, every):
 def test_resumed_cursors_equal_the_embedded_engine(cluster, db, indexes):
     random, name = Random(SEED + len(indexes)), f"mixed{len(indexes)}"
     with velocity.open() as embedded:
-        ours, theirs = (each.create_collection(name, native_types=True) for each in (embedded, db))
+        ours, theirs = (each.create_collection(name) for each in (embedded, db))
         for fields in indexes:
             ours.create_index(fields)
             theirs.create_index(fields)
@@ -162,7 +162,7 @@ def test_an_index_on_the_first_field_limits_a_sort(cluster, events, sort):
 def test_limited_sorts_of_all_types_equal_the_embedded_engine(db):
     documents = {f"{n:02}": {"s": each} for n, each in enumerate(2 * SCALARS)} | {"0": {}, "z": {}}
     with velocity.open() as embedded:
-        both = [each.create_collection("limited", native_types=True) for each in (embedded, db)]
+        both = [each.create_collection("limited") for each in (embedded, db)]
         for each in both:
             each.create_index("s")
             each.put_many(documents)
@@ -184,7 +184,7 @@ def test_ties_of_all_sizes_equal_the_embedded_engine(cluster, db, request, value
     random, name = Random(SEED), f"ties{request.node.callspec.id}"
     weights = [random.choice([1, 1, 4, 30]) for _ in values]
     with velocity.open() as embedded:
-        ours, theirs = (each.create_collection(name, native_types=True) for each in (embedded, db))
+        ours, theirs = (each.create_collection(name) for each in (embedded, db))
         for id, value in zip(IDS, random.choices(values, weights, k=200)):
             ours[id] = {"w": random.randrange(3)} | ({"v": value} if random.randrange(20) else {})
         theirs.put_many(ours.values())

@@ -33,7 +33,7 @@ MISREAD = Decimal("9007199254740993.5")
 
 @pytest.fixture
 def orders(db):
-    return db.create_collection("orders", native_types=True)
+    return db.create_collection("orders")
 
 
 def ids(documents):
@@ -99,7 +99,7 @@ def test_no_write_stores_a_decimal_that_would_abort_the_server(db, orders):
         with pytest.raises(velocity.SchemaError, match="its indexes misread"):
             write()
     assert [each.version for each in orders.scan()] == [1]
-    with velocity.open(native_types=True) as embedded:
+    with velocity.open() as embedded:
         embedded.create_collection("copied").put("odd", {"n": MISREAD})
         with pytest.raises(velocity.ConfigError, match="'odd'.*misread"):
             velocity.copy(embedded, db)
@@ -112,7 +112,7 @@ def test_a_range_stays_in_its_class_of_times(orders, indexed):
     values = [*times, *map(list, product(times[::2] + times[3::2], repeat=2)), [[AWARE, DAY]], None]
     objects = [{"b": each} for each in values]
     values += objects + [[{"b": time}, each] for time in times[2:4] for each in objects]
-    with velocity.open(native_types=True) as embedded:
+    with velocity.open() as embedded:
         oracle = embedded.create_collection("orders")
         for collection in (oracle, orders):
             collection.put_many((str(at), {"a": each}) for at, each in enumerate(values))
@@ -167,7 +167,7 @@ def test_watches_claims_and_queues(db, orders):
         orders.put("a", ORDER)
         assert repr(changes.next(DEADLINE).document.to_dict()) == repr(ORDER)
     assert orders.find_one_and_update(filter, {"$set": {"paid": DAY}}, sort="day").id == "a"
-    queue = db.queue("jobs", native_types=True)
+    queue = db.queue("jobs")
     queue.put(ORDER)
     assert repr(queue.claim().body) == repr(ORDER)
 
@@ -178,7 +178,7 @@ def test_copies_and_backups_keep_the_types(db, tmp_path):
         filters = [each.where for each in orders.indexes]
         return orders.native_types, orders.schema, filters, repr(orders["a"].to_dict())
 
-    with velocity.open(native_types=True) as source:
+    with velocity.open() as source:
         schema = {"fields": {"net": {"type": "decimal", "default": Decimal("0.00")}}}
         source.create_collection("orders", schema).put("a", ORDER)
         source["orders"].create_index("net", unique=True, where={"day": {"$gte": DAY}})

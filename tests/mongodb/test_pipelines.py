@@ -42,11 +42,11 @@ def both(shared_url):
     """The embedded engine and MongoDB, which also has expired documents."""
     with velocity.connect(shared_url, timeout=TIMEOUT) as db, velocity.open() as own:
         for each in (own, db):
-            orders = each.create_collection("orders", native_types=True)
+            orders = each.create_collection("orders")
             orders.put_many((f"{n:04}", order(n)) for n in range(SIZE))
             customers = each.create_collection("customers")
             customers.put_many((f"c{n}", {"city": "AB"[n % 2]}) for n in range(6))
-            each.create_collection("values", native_types=True, shard=False)
+            each.create_collection("values", shard=False)
         db["orders"].put("expired", order(0), ttl=1e-6)
         db["customers"].put("c6", {"city": "expired"}, ttl=1e-6)
         yield own, db

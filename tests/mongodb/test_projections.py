@@ -84,7 +84,7 @@ def test_results_equal_those_of_the_embedded_engine(db, scalars):
     random, name = Random(SEED), f"things{len(scalars)}"
     documents = {f"{n:02}": value(random, scalars) for n in range(40)}
     with velocity.open() as embedded:
-        both = [each.create_collection(name, native_types=True) for each in (embedded, db)]
+        both = [each.create_collection(name) for each in (embedded, db)]
         for each in both:
             unchecked(each.put_many, documents)
         for _ in range(CASES):

@@ -117,7 +117,7 @@ def outcome(call, *arguments):
 
 def create(db, name, kind):
     schema = {"fields": FIELDS} if kind == "schema" else None
-    collection = db.create_collection(name, schema, native_types=True)
+    collection = db.create_collection(name, schema)
     if kind == "indexes":
         collection.create_index(["tags", "o.s"])
         collection.create_index(["s", "rows.k"], where={"n": 5})

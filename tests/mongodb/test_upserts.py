@@ -40,7 +40,7 @@ def url():
 
 @pytest.fixture
 def items(db):
-    items = db.create_collection("items", native_types=True, if_not_exists=True)
+    items = db.create_collection("items", if_not_exists=True)
     items.clear()
     entries(db).update_one({"name": "items"}, {"$unset": {"keys": ""}})
     return items

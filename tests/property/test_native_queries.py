@@ -89,7 +89,7 @@ def test_filters_and_sorts(persistent, rng, index, kind):
         }
         for n in range(120)
     }
-    things = persistent.open().create_collection("things", native_types=True)
+    things = persistent.open().create_collection("things")
     if index:
         where = {"v": condition(rng, pool)} if kind == "partial" else None
         things.create_index(index.split(), where=where)
@@ -102,7 +102,7 @@ def test_filters_and_sorts(persistent, rng, index, kind):
 def test_a_partial_index_on_types_omits_no_equal_value(scratch, rng, types):
     pool = numbers(rng) + times(rng)
     documents = {str(n): {"v": value, "w": 0} for n, value in enumerate(3 * pool)}
-    things = scratch.open().create_collection("things", native_types=True)
+    things = scratch.open().create_collection("things")
     things.put_many(documents.items())
     things.create_index("v", where={"v": {"$type": types}})
     for value in pool:
@@ -112,7 +112,7 @@ def test_a_partial_index_on_types_omits_no_equal_value(scratch, rng, types):
 @pytest.mark.parametrize("index", ["v", "-v"])
 @pytest.mark.needs("unique_indexes")
 def test_unique(scratch, rng, index):
-    things, seen = scratch.open().create_collection("things", native_types=True), set()
+    things, seen = scratch.open().create_collection("things"), set()
     things.create_index(index, unique=True)
     for n, value in enumerate(rng.choices(numbers(rng) + times(rng), k=80)):
         if rank(value) in seen:
@@ -133,7 +133,7 @@ def exact(number):
 
 
 def test_arithmetic(scratch, rng):
-    things = scratch.open().create_collection("things", native_types=True)
+    things = scratch.open().create_collection("things")
     functions = {
         "$add": ROUNDED.add,
         "$subtract": ROUNDED.subtract,
@@ -172,7 +172,7 @@ def test_groups(scratch, rng, count, kind):
         total = reduce(UNROUNDED.add, map(exact, values), 0)
         sums = ROUNDED.plus(total), ROUNDED.divide(total, len(values))
         expected[key] = repr(sums), min(ranks(values)), max(ranks(values))
-    things = scratch.open().create_collection("things", native_types=True)
+    things = scratch.open().create_collection("things")
     things.put_many((str(n), each) for n, each in enumerate(documents))
     stages = [
         {"$group": {"_id": "$k", **{n: {f"${n}": "$v"} for n in ("sum", "avg", "min", "max")}}}
@@ -198,7 +198,7 @@ def outcome(run, *arguments):
 
 
 def test_the_core_evaluates_as_python_does(scratch, rng):
-    things = scratch.open().create_collection("things", native_types=True)
+    things = scratch.open().create_collection("things")
     pool = [*numbers(rng), *times(rng), *times(rng), None, "text", float("nan"), float("inf")]
     pairs = "$add $subtract $multiply $divide $eq $lt $gte $sum $avg $min $max $and $ifNull".split()
     for _ in range(1500):

@@ -17,7 +17,7 @@ from velocity._core.engine import AFTER
 from velocity._core.filter import value_order
 
 INT, FLOAT, DECIMAL, DATE, NAIVE_TIME = 1, 2, 8, 9, 10  # schema types
-CODEC = Codec(native_types=True)
+CODEC = Codec()
 
 
 @pytest.fixture(params=range(2))

@@ -29,7 +29,7 @@ def test_each_handle_has_its_own_default(served):
         assert client.capabilities.native_types
         client.create_collection("users")
         client.queue("mail")
-    with velocity.connect(address, timeout=DEADLINE, native_types=True) as client:
+    with velocity.connect(address, timeout=DEADLINE) as client:
         for handle, name in (db, "own"), (client, "sent"):
             assert handle.create_collection(name).native_types
             assert handle.queue(f"{name} jobs").jobs.native_types

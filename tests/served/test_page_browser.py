@@ -235,7 +235,7 @@ def test_native_values_are_shown_exactly_and_can_be_filtered(browser):
     digits = "12345678901234567890123456789012.50"
     fields = {"net": Decimal(digits), "day": date(2026, 3, 1), "at": datetime(2026, 3, 1, 9)}
     line = f"{{net: Decimal({digits}), day: 2026-03-01, at: 2026-03-01T09:00:00}}"
-    with velocity.open(native_types=True) as db, console(db) as page:
+    with velocity.open() as db, console(db) as page:
         db.create_collection("orders").put_many({"a": {**fields, "all": fields}, "b": {}})
         browser.open(data(page.url, "orders", filter=line))
         browser.until_text("#matches", "1–1 of 1 document")

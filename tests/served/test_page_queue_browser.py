@@ -20,7 +20,7 @@ MARKUP = '<img src=x onerror="caught()">&a=#'
 
 @pytest.fixture
 def db():
-    with velocity.open(native_types=True) as db:
+    with velocity.open() as db:
         yield db
 
 

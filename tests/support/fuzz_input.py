@@ -34,7 +34,7 @@ class Input:
 
 def names_of(count: int) -> Codec:
     """A codec with names n0, n1, ..."""
-    codec = Codec(native_types=True)
+    codec = Codec()
     names = [f"n{n}".encode() for n in range(count)]
     codec.import_names(
         struct.pack("<II", 1, count) + b"".join(bytes([len(name)]) + name for name in names)

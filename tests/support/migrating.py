@@ -6,7 +6,7 @@ TYPES = {"net": "decimal"}
 
 
 def legacy_orders(db, count: int = 300):
-    orders = db.create_collection("orders", native_types=False)
+    orders = db._create_legacy("orders")
     orders.create_index("net", unique=db.capabilities.unique_indexes)
     orders.put_many((f"o{n:05}", {"net": f"{n}.50"}) for n in range(count))
     return orders

@@ -18,7 +18,7 @@ def is_order(fields) -> bool:
 
 
 def create_orders(db, name="orders", **options):
-    orders = db.create_collection(name, native_types=True, **options)
+    orders = db.create_collection(name, **options)
     orders.create_index("price", where={"day": {"$gte": DAY}})
     orders.put("a", ORDER)
     return orders

@@ -23,11 +23,9 @@ class AnyTies(tuple[tuple[str, int], ...]):
         return repr(self.given)
 
 
-def as_object(
-    what: str, fields: Any, default: Default | None = None, native_types: bool = False
-) -> Mapping[Any, Any]:
+def as_object(what: str, fields: Any, default: Default | None = None) -> Mapping[Any, Any]:
     """Return `fields` as a Mapping, converting it if necessary. Raises SchemaError."""
-    mapping = fields if isinstance(fields, Mapping) else plain(fields, default, native_types)
+    mapping = fields if isinstance(fields, Mapping) else plain(fields, default)
     if not isinstance(mapping, Mapping):
         kind = type(fields).__name__
         raise SchemaError(f"{what} must be a dict or another Mapping, got {kind}")

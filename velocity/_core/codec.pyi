@@ -55,12 +55,12 @@ def decode_time(ns: int) -> datetime:
     """Convert ns since the Unix epoch to an aware datetime, rounded down to microseconds."""
 
 def encode_scalar(value: Any) -> bytes:
-    """Encode a value that has no field names, with its tag. It may have a native type."""
+    """Encode a value that has no field names, with its tag."""
 
 class Codec:
     """Encodes and decodes documents with its own name dictionary. Thread-safe."""
 
-    def __init__(self, native_types: bool = False) -> None: ...
+    def __init__(self) -> None: ...
     def encode(self, fields: Mapping[str, Any]) -> bytes:
         """Encode a Mapping as a body. Raises SchemaError for an unsupported value."""
 

@@ -37,8 +37,8 @@ cdef extern from "value/name_define.h":
         pass
     vel_names *names_new() noexcept
     void names_free(vel_names *n) noexcept
-    bint names_native_types(const vel_names *n) noexcept
-    void names_enable_native_types(vel_names *n) noexcept
+    bint names_is_legacy(const vel_names *n) noexcept
+    const char *LEGACY_PROBLEM
     uint32_t names_count(const vel_names *n) noexcept
     uint64_t names_memory(const vel_names *n) noexcept
     const uint8_t *names_bytes(const vel_names *n, uint32_t number, uint32_t *size) noexcept
@@ -144,11 +144,10 @@ def decode_time(int64_t ns):
 cdef vel_names *scalar_names = names_new()
 if scalar_names is NULL:
     raise MemoryError
-names_enable_native_types(scalar_names)
 
 
 def encode_scalar(value):
-    """Encode a value that has no field names, with its tag. It may have a native type."""
+    """Encode a value that has no field names, with its tag."""
     cdef vel_buffer out = vel_buffer(NULL, 0, 0)
     try:
         value_encode(value, scalar_names, &out)
@@ -182,12 +181,10 @@ cdef class Codec:
 
     cdef vel_names *_names
 
-    def __cinit__(self, bint native_types=False):
+    def __cinit__(self):
         self._names = names_new()
         if self._names is NULL:
             raise MemoryError
-        if native_types:
-            names_enable_native_types(self._names)
 
     def __dealloc__(self):
         names_free(self._names)

@@ -4,11 +4,11 @@ from collections.abc import Callable, Iterator, Mapping
 from datetime import datetime
 from typing import Any, final
 
-def order_key(value: Any, descending: bool = False, native_types: bool = True) -> bytes:
+def order_key(value: Any, descending: bool = False) -> bytes:
     """Return bytes that sort as values do, across types. Equal values have equal keys.
 
     Concatenated keys sort by the first value, then the next.
-    Raises SchemaError for a value that a collection with or without `native_types` cannot hold.
+    Raises SchemaError for a value that a document cannot hold.
     """
 
 KEY_CLASSES: tuple[tuple[bytes, bytes], ...]

@@ -32,13 +32,13 @@ cdef extern from "Python.h":
     object PyUnicode_DecodeUTF8(const char *bytes, Py_ssize_t size, const char *errors)
 
 
-def order_key(value, descending=False, bint native_types=True):
+def order_key(value, descending=False):
     """Return bytes that sort as values do, across types. Equal values have equal keys.
 
     Concatenated keys sort by the first value, then the next.
-    Raises SchemaError for a value that a collection with or without `native_types` cannot hold.
+    Raises SchemaError for a value that a document cannot hold.
     """
-    return pykey_bytes(value, descending, native_types)
+    return pykey_bytes(value, descending)
 
 
 # The range of first key bytes of each class of comparable types. Comparisons stay within a class.

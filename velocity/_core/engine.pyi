@@ -265,7 +265,7 @@ class CollectionBase:
     @property
     def _engine(self) -> Engine: ...
     @property
-    def _native_types(self) -> bool: ...
+    def _is_legacy(self) -> bool: ...
     @property
     def name(self) -> str:
         """The collection's name."""
@@ -1494,8 +1494,6 @@ class RemoteNames:
         name: str,
         number: int,
         default: Default | None = None,
-        *,
-        native_types: bool = False,
     ) -> None: ...
     get: Callable[..., FastPathCall]
     get_many: Callable[..., FastPathCall]
@@ -1668,7 +1666,6 @@ def pipeline_shape(
     pipeline: Any,
     values: list[Any],
     places: list[tuple[Any, Any]] | None = None,
-    native_types: bool = False,
 ) -> bytes | None:
     """Return the shape of a pipeline. Append its parameters to `values`, and the container and the
     key of each to `places`. Return None if it is large or malformed, or has foreign values.

@@ -85,7 +85,7 @@ cdef class Filter:
                         bint collect) except -1
     # Evaluate the records that the core left undecided, and append the matches to those found.
     cdef int scan_decide(self, vel_scan *s) except -1
-    cdef int _own(self, bint native_types) except -1
+    cdef int _own(self) except -1
     cdef int _compile(self, object spec) except -1
     cdef int _check(self, vel_status status) except -1
     cdef uint32_t _add(self, uint32_t parent, int op, uint32_t path) except 0

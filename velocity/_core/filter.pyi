@@ -7,7 +7,7 @@ from typing import Any, final
 def pattern_prefix(pattern: str | re.Pattern[str]) -> str:
     """Return the string that all matches of a str or a compiled pattern start with."""
 
-def set_operator_compiler(compiler: Callable[[str, Any, bool], Any]) -> None:
+def set_operator_compiler(compiler: Callable[[str, Any], Any]) -> None:
     """Set the function that compiles a document operator, such as $expr, to a predicate."""
 
 def value_order(a: Any, b: Any) -> int:
@@ -21,9 +21,9 @@ class Filter:
     collection's documents. An invalid filter raises QueryError with the operator and its location.
     """
 
-    def __new__(cls, spec: Mapping[str, Any], native_types: bool = False) -> Filter: ...
+    def __new__(cls, spec: Mapping[str, Any]) -> Filter: ...
     @staticmethod
-    def of_value(condition: Any, native_types: bool = False) -> Filter:
+    def of_value(condition: Any) -> Filter:
         """Compile a filter for `matches_value` from operators, a pattern, a value to compare for
         equality, or an object of conditions on the value's fields.
         """

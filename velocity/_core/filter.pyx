@@ -6,8 +6,7 @@ from libc.string cimport memset
 
 from velocity._core.core cimport (
     VEL_E_INVALID, VEL_E_NOMEM, VEL_E_PYTHON, body_decode, body_encode, buffer_free,
-    names_enable_native_types, names_free, names_native_types, names_new, pycodec_init, record_read,
-    value_encode, vel_align8, vel_record,
+    names_free, names_new, pycodec_init, record_read, value_encode, vel_align8, vel_record,
 )
 from velocity._core.limits cimport check_limits, limits_attach, offer_gil_at
 
@@ -135,7 +134,6 @@ def value_order(a, b):
     try:
         if names == NULL:
             raise MemoryError()
-        names_enable_native_types(names)
         value_encode(a, names, &values)
         split = values.size
         value_encode(b, names, &values)
@@ -155,20 +153,19 @@ cdef class Filter:
     collection's documents. An invalid filter raises QueryError with the operator and its location.
     """
 
-    def __cinit__(self, spec, bint native_types=False):
+    def __cinit__(self, spec):
         memset(&self.f, 0, sizeof(self.f))
         if spec is not _UNCOMPILED:
-            self._own(native_types)
+            self._own()
             self._compile(spec)
-            names_enable_native_types(self._names)  # a join can bring such values to any filter
 
     @staticmethod
-    def of_value(condition, bint native_types=False):
+    def of_value(condition):
         """Compile a filter for `matches_value` from operators, a pattern, a value to compare for
         equality, or an object of conditions on the value's fields.
         """
         cdef Filter self = Filter.__new__(Filter, _UNCOMPILED)
-        self._own(native_types)
+        self._own()
         try:
             if is_object(condition) and not is_value_condition(condition):
                 self._conditions(self._add(0, FILTER_FIELDS, 0), condition, 1)
@@ -241,20 +238,18 @@ cdef class Filter:
 
     # --- building
 
-    cdef int _own(self, bint native_types) except -1:
+    cdef int _own(self) except -1:
         self._names = names_new()
         if self._names == NULL:
             raise MemoryError()
         self._names_own = True
-        if native_types:
-            names_enable_native_types(self._names)
         return self._check(filter_open(&self.f, self._names))
 
     cdef int _compile(self, object spec) except -1:
         if not is_object(spec):
             raise QueryError(f"filter must be a dict or another Mapping, got {kind_of(spec)}")
         if not is_common(spec, COMMON_DEPTH):
-            spec = plain(spec, None, names_native_types(self._names))
+            spec = plain(spec)
         try:
             self._conditions(0, spec, 0)
         except LocatedError as error:
@@ -333,7 +328,7 @@ cdef class Filter:
             return 0
         if op not in DOCUMENT_OPERATORS:
             raise unknown_top_level_operator(op)
-        condition = compile_operator(op, argument, names_native_types(self._names))
+        condition = compile_operator(op, argument)
         if op == "$expr" and not callable(argument):
             return self._expression(parent, argument, condition, depth)
         # A partial index rejects every filter that has a predicate, even an unused one.
@@ -388,7 +383,7 @@ cdef class Filter:
                 return 0
         node = self._add(parent, FILTER_DOCUMENT, 0)
         if condition is None:
-            condition = compile_operator("$expr", spec, names_native_types(self._names))
+            condition = compile_operator("$expr", spec)
         self.f.nodes[node].text = self._add_predicate(condition)
         code = condition.code()
         if code is not None:
@@ -416,8 +411,8 @@ cdef class Filter:
         self.f.nodes[node].order.signs = signs
         if "." in left[1] or (other and "." in right[1]):
             self.f.needs_python = True
-            self.f.nodes[node].order.text = self._add_predicate(
-                compile_operator("$expr", {op: sides}, names_native_types(self._names)))
+            condition = compile_operator("$expr", {op: sides})
+            self.f.nodes[node].order.text = self._add_predicate(condition)
         return True
 
     cdef uint32_t _add_predicate(self, object condition) except? 0:
@@ -467,7 +462,7 @@ cdef class Filter:
             node = self._add(parent, FILTER_EXISTS, path)
             self.f.nodes[node].negated = negated
         elif op == "$type":
-            bits = type_bits(argument, names_native_types(self._names))
+            bits = type_bits(argument)
             node = self._add(parent, FILTER_TYPE, path)
             self.f.nodes[node].types = bits
         elif op == "$size":

@@ -35,11 +35,9 @@ _TYPES: dict[Any, int] = {
     "null": _NULL, "bool": _BOOL, "int": _INT, "long": _INT, "float": _FLOAT, "double": _FLOAT,
     "number": _INT | _FLOAT | _DECIMAL, "time": _TIME, "date": _TIME, "bytes": _BYTES,
     "binData": _BYTES, "string": _STRING, "array": _LIST, "object": _OBJECT,
+    "decimal": _DECIMAL, "naive_date": _DATE, "naive_time": _NAIVE_TIME,
     1: _FLOAT, 2: _STRING, 3: _OBJECT, 4: _LIST, 5: _BYTES, 8: _BOOL, 9: _TIME, 10: _NULL,
-    16: _INT, 18: _INT,
-}  # fmt: skip
-_NATIVE_TYPES: dict[Any, int] = _TYPES | {
-    "decimal": _DECIMAL, 19: _DECIMAL, "naive_date": _DATE, "naive_time": _NAIVE_TIME,
+    16: _INT, 18: _INT, 19: _DECIMAL,
 }  # fmt: skip
 _FLAGS = {"i": re.I, "m": re.M, "s": re.S, "x": re.X, "u": re.U}
 _SPECIAL = r"[.^$*+?{}\[\]\\|()]"
@@ -85,20 +83,20 @@ def _top_level_operators() -> list[str]:
     return ["$and", "$or", "$nor", "$comment", *DOCUMENT_OPERATORS]
 
 
-def type_bits(argument: Any, native_types: bool = True) -> int:
+def type_bits(argument: Any) -> int:
     """Return the types of a $type argument as a bit mask."""
     requested = argument if isinstance(argument, (list, tuple)) else [argument]
     if not requested:
         raise ArgumentError("requires a type or a list of types, got an empty list")
-    bits, types = 0, _NATIVE_TYPES if native_types else _TYPES
+    bits = 0
     for name in requested:
         known = not isinstance(name, bool) and isinstance(name, (str, int, float))
-        if not known or name not in types:
-            names = [name for name in types if isinstance(name, str)]
+        if not known or name not in _TYPES:
+            names = [name for name in _TYPES if isinstance(name, str)]
             found = similar(name, names)
             expected = "" if found else f" (expected one of {', '.join(names)})"
             raise QueryError(f"unknown type {name!r:.80}{expected}", suggestions=found)
-        bits |= types[name]
+        bits |= _TYPES[name]
     return bits
 
 

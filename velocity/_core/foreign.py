@@ -1,14 +1,14 @@
 """Converts foreign values to the types that documents can hold.
 
-This runs only after the core has rejected a value. numpy scalars become numbers, strings and
-datetimes; dataclasses, pydantic models and msgspec structs become objects. Anything else is passed
-to the program's `default` function, as in json.dumps.
+This runs only after the core has rejected a value. numpy scalars become numbers, strings,
+dates and naive datetimes; dataclasses, pydantic models and msgspec structs become objects. Anything
+else is passed to the program's `default` function, as in json.dumps.
 """
 
 import re
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from datetime import UTC, date, datetime, timedelta
+from datetime import date, datetime, timedelta
 from enum import Enum
 from functools import lru_cache
 from typing import Any, ClassVar, Protocol
@@ -36,16 +36,16 @@ CONTAINERS_MAX = 1_000  # bounds the fast check, which does not detect cycles
 DEPTH_MAX = 200  # above a document's limit; deeper values are not converted
 
 LIST_OPERATORS = frozenset({"$in", "$nin", "$all"})
-_NATIVE = frozenset({str, int, float, bool, type(None), bytes, datetime, re.Pattern})
+_PRIMITIVES = frozenset({str, int, float, bool, type(None), bytes})
+_NATIVE = _PRIMITIVES | {datetime, date, re.Pattern}
 
 
-def plain(value: Any, default: Default | None = None, native_types: bool = False) -> Any:
+def plain(value: Any, default: Default | None = None) -> Any:
     """Return a converted copy of the value, or the value itself if it needs no conversion.
 
-    Unsupported values stay in it, so that the core rejects them with their location. With
-    `native_types`, decimals and dates stay too, and numpy times become dates or naive datetimes.
+    Unsupported values stay in it, so that the core rejects them with their location.
     """
-    return value if _is_native(value) else _Converter(default, native_types).convert(value)
+    return value if _is_native(value) else _Converter(default).convert(value)
 
 
 def _is_native(value: Any) -> bool:
@@ -66,9 +66,8 @@ def _is_native(value: Any) -> bool:
 
 
 class _Converter:
-    def __init__(self, default: Default | None, native_types: bool) -> None:
+    def __init__(self, default: Default | None) -> None:
         self._default = default
-        self._native_types = native_types
         self._depth = 0
         # id -> (container, its conversion): a container may occur repeatedly, or contain itself.
         self._seen: dict[int, tuple[Any, Any]] = {}
@@ -96,9 +95,9 @@ class _Converter:
         fields = fields_of(value)
         if fields is not None:
             return self._object(fields)
-        if self._native_types and is_decimal_or_date(value):
+        if is_decimal_or_date(value):
             return value
-        converted = _scalar(value, self._native_types)
+        converted = _scalar(value)
         is_time = isinstance(value, datetime) and value == value  # excludes pandas.NaT
         if converted is not value or is_time or isinstance(value, (str, int, float, bytes)):
             return converted
@@ -140,7 +139,30 @@ def is_decimal_or_date(value: Any) -> bool:
     return is_decimal(value)
 
 
-def _scalar(value: Any, native_types: bool) -> Any:
+def is_naive(value: Any) -> bool:
+    """Whether a value is a date, or a datetime without a time zone."""
+    if isinstance(value, datetime):
+        return value == value and value.utcoffset() is None  # pandas.NaT is neither
+    return isinstance(value, date)
+
+
+def has_native(value: Any) -> bool:
+    """Whether a value is or contains a decimal, a date or a naive datetime."""
+    values, seen = [value], set()
+    for each in values:  # grows during the loop
+        if type(each) in _PRIMITIVES or id(each) in seen:
+            continue
+        seen.add(id(each))
+        if isinstance(each, (list, tuple)):
+            values += each
+        elif isinstance(each, Mapping):
+            values += each.values()
+        elif is_naive(each) or is_decimal(each):
+            return True
+    return False
+
+
+def _scalar(value: Any) -> Any:
     """Convert a numpy scalar to a Python one. Return other values as is."""
     numpy = sys.modules.get("numpy")  # another thread may still be importing it
     if numpy is None or not hasattr(numpy, "generic") or not isinstance(value, numpy.generic):
@@ -149,8 +171,6 @@ def _scalar(value: Any, native_types: bool) -> Any:
         time = value.astype("datetime64[us]").item()
         if not isinstance(time, datetime):
             return value
-        if not native_types:
-            return time.replace(tzinfo=UTC)
         return time.date() if type(value.item()) is date else time
     converted = value.item()
     return converted if type(converted) in _NATIVE else value

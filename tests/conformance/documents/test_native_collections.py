@@ -25,7 +25,7 @@ STORED = {
 def converting(store):
     """A database with `default=str`, and a collection of each kind."""
     db = store.open(default=str)
-    db.create_collection("orders", native_types=True)
+    db.create_collection("orders")
     db.create_collection("users")
     return db
 
@@ -138,7 +138,7 @@ def test_changes_have_the_values(db):
 def test_a_queue_keeps_bodies_and_results(store, default):
     db = store.open(default=default)
     level = db.create_collection("users").consistency
-    queue = db.queue("jobs", native_types=True, lease=HOUR, keep=None, consistency=level)
+    queue = db.queue("jobs", lease=HOUR, keep=None, consistency=level)
     ids = [queue.put(ORDER), *queue.put_many([ORDER])]
     with db.transaction() as tx:
         ids.append(tx.enqueue(queue, ORDER))
@@ -157,12 +157,12 @@ def test_a_queue_without_the_option_rejects_the_values(db):
     with pytest.raises(SchemaError, match="native_types"):
         db.queue("jobs").put(PRICE)
     with pytest.raises(SchemaError, match="already exists with native_types=False"):
-        db.queue("jobs", native_types=True)
+        db.queue("jobs")
 
 
 @pytest.mark.needs("queue_rules")
 def test_a_schedule_keeps_its_body(db):
-    queue = db.queue("jobs", native_types=True, lease=HOUR)
+    queue = db.queue("jobs", lease=HOUR)
     for _ in range(2):
         queue.schedule("often", ORDER, every=0.1)
     assert is_order(queue.claim(wait=DEADLINE).body) and db["jobs"].native_types
@@ -179,7 +179,7 @@ def test_memoize_tells_equal_arguments_apart_and_keeps_results(converting):
 def test_asyncio_has_the_option(store):
     async def run():
         async with store.open_async() as db:
-            orders = await db.create_collection("orders", native_types=True)
+            orders = await db.create_collection("orders")
             await orders.put("a", ORDER)
             await db.batch([BatchOperation("put", "orders", "b", ORDER)])
             assert orders.native_types and is_order(await orders.get("a"))
@@ -201,7 +201,7 @@ def test_a_backup_keeps_the_option(db, users, tmp_path):
 
 @pytest.mark.needs("all_permissions", "lasting_handles", "synchronous_api")
 def test_a_copy_keeps_the_option_in_both_directions(db, users):
-    with velocity.open() as source, velocity.open(native_types=True) as target:
+    with velocity.open() as source, velocity.open() as target:
         create_orders(source, consistency=users.consistency)
         velocity.copy(source, db)
         velocity.copy(db, target, collections=["orders", "users"])

@@ -31,7 +31,7 @@ def test_it_survives_a_rename_and_a_migration(db):
     db.create_collection("old", shard=False, native_types=False).put("a", {"price": "1.5"})
     db.rename_collection("old", "new")
     assert not db["new"].migrate_types({"price": "decimal"}).shard
-    assert not db.create_collection("native", shard=False, native_types=True).shard
+    assert not db.create_collection("native", shard=False).shard
 
 
 def test_an_existing_collection_records_it_or_warns(db):

@@ -276,7 +276,7 @@ def at(offset):
 )  # fmt: skip
 @pytest.mark.parametrize("is_nested", [False, True])
 def test_mixed_values_have_one_type(db, tmp_path, values, is_nested):
-    items = db.create_collection("items", native_types=True)
+    items = db.create_collection("items")
     items.put_many((str(n), {"v": [v] if is_nested else v}) for n, v in enumerate(values))
     assert_same_types(items, tmp_path / "out.parquet")
 

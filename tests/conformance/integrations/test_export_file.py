@@ -51,7 +51,7 @@ def test_a_failed_export_keeps_the_file(items, tmp_path):
 @pytest.mark.needs("native_types")
 def test_a_typed_filter_is_translated(db, tmp_path):
     parquet = pytest.importorskip("pyarrow.parquet")
-    orders = db.create_collection("orders", type=Order, native_types=True)
+    orders = db.create_collection("orders", type=Order)
     order = Order(Decimal("19.99"), date(2026, 3, 1))
     orders.put_many({"a": order, "b": Order(Decimal(1), date.min)})
     assert orders.export_file(tmp_path / "a.parquet", filter={"net": 19.99}) == 1

@@ -102,8 +102,8 @@ def test_bodies_are_exact_in_every_format(source, db, path):
 @pytest.mark.needs("native_types")
 def test_native_bodies_are_exact_in_every_format(source, db, path):
     bodies = [Decimal("19.90"), {"day": date(2026, 1, 2)}]
-    source.queue("q", native_types=True).put_many(bodies)
-    transfer(source["q"], db.create_collection("q", native_types=True), path)
+    source.queue("q").put_many(bodies)
+    transfer(source["q"], db.create_collection("q"), path)
     assert repr([job.body for job in db.queue("q").claim_many(99)]) == repr(bodies)
 
 
@@ -199,8 +199,8 @@ def test_a_database_through_the_command_line(tmp_path, is_piped, options):
     old, new, path = (str(tmp_path / name) for name in ("old", "new", "all.jsonl"))
     with velocity.open(old) as db, db.lock("nightly"):
         receipts = fill(db.queue("q"))
-        db.queue("native", native_types=True).put(Decimal("1.50"))
-        db.create_collection("empty", native_types=True)
+        db.queue("native").put(Decimal("1.50"))
+        db.create_collection("empty")
         token = db.memoize(ttl=HOUR, collection="results")(new_token)(1)
     assert main(["export", "-d", old, "-o", path]) == 0
     command = [sys.executable, "-m", "velocity", "import", "-d", new, *options]
@@ -217,7 +217,7 @@ def test_a_database_through_the_command_line(tmp_path, is_piped, options):
 
 def test_a_resumed_import_keeps_native_types(tmp_path):
     old, new, path = (str(tmp_path / name) for name in ("old", "new", "all.jsonl"))
-    with velocity.open(old, native_types=True) as db:
+    with velocity.open(old) as db:
         db.create_collection("a").put("1", {"n": Decimal(1)})
     assert main(["export", "-d", old, "-o", path]) == 0
     assert main(["import", "-d", new, path, "--skip", "1"]) == 0
@@ -259,12 +259,12 @@ def test_bodies_that_look_ambiguous_in_csv(source, db, tmp_path, bodies):
 
 def test_an_empty_queue_with_native_types_keeps_its_level(tmp_path):
     old, new, path = (str(tmp_path / name) for name in ("old", "new", "all.jsonl"))
-    with velocity.open(old, native_types=True) as db:
+    with velocity.open(old) as db:
         db.queue("q")
         db.create_collection("other").put("a", {})
     assert main(["export", "-d", old, "-o", path]) == 0
     assert main(["import", "-d", new, path]) == 0
-    with velocity.open(new, native_types=True) as db:
+    with velocity.open(new) as db:
         assert db.queue("q").jobs.consistency is velocity.Consistency.STRONG
 
 

@@ -33,7 +33,7 @@ def file(tmp_path, monkeypatch):
 
 @pytest.mark.needs("native_types")
 def test_options_outrank_the_schema_the_documents_and_the_data(db, file):
-    shops = db.create_collection("shops", Schema().add_field("zip", "string"), native_types=True)
+    shops = db.create_collection("shops", Schema().add_field("zip", "string"))
     shops["x"] = {"zip": "0150", "rent": Decimal(1), "size": "big"}
     path = file("k,zip,rent,size,since\na,10115,$19.90,5,2026-03-01\n")
     planned = shops.import_file(path, id_field="k", types={"size": "int"}, dry_run=True)

@@ -24,7 +24,7 @@ LEAVES = DECIMALS, DECIMALS | st.integers(-9, 2**63 - 1), st.dates(), st.dates()
 
 
 def filled(db, values):
-    items = db.create_collection("items", native_types=True)
+    items = db.create_collection("items")
     items.put_many({f"{n:03}": {"v": value} for n, value in enumerate(values)})
     return items
 
@@ -38,7 +38,7 @@ def test_each_library_gets_its_own_types(db):
     for name, dtype in zip(ROW, ["object", "datetime64[D]", "datetime64[us]"]):
         array = items.column(name)
         assert array.dtype == dtype and array.compressed().tolist() == [ROW[name]]
-    copy = db.create_collection("copy", native_types=True)
+    copy = db.create_collection("copy")
     assert copy.put_arrow(items.to_arrow([*ROW, "lines"], {"day": DAY})) == 1
     assert copy["a"].fields == items["a"].fields and str(copy["a"]["net"]) == "19.90"
     pytest.importorskip("pandas")
@@ -53,7 +53,7 @@ def test_the_core_agrees_with_python_and_values_return_equal(data, leaves, is_ne
     leaves |= st.none()
     nested = st.none() | st.lists(st.fixed_dictionaries({"x": leaves}), max_size=3)
     values = data.draw(st.lists(nested if is_nested else leaves, min_size=1, max_size=6))
-    with velocity.open(native_types=True) as db, localcontext() as context:
+    with velocity.open() as db, localcontext() as context:
         context.prec = 2
         table = filled(db, values).to_arrow(["v"])
         table.validate(full=True)

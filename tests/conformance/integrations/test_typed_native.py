@@ -42,7 +42,7 @@ def define(request):
 @pytest.fixture
 def sales(db, define):
     model = define(price=Decimal, day=date, at=datetime, took=timedelta, rate=float)
-    sales = db.create_collection("sales", type=model, native_types=True)
+    sales = db.create_collection("sales", type=model)
     for n, price in enumerate(PRICES):
         later, took = timedelta(days=n), timedelta(seconds=9.5 + n)
         sales.put(str(n), model(price=price, day=DAY + later, at=NOON + later, took=took, rate=0.1))
@@ -93,7 +93,7 @@ def test_updates_keep_the_type_of_the_field(db, sales):
 @pytest.mark.needs("atomic")
 def test_upserts_and_lists(db, define):
     model = define(total=Decimal, fees=list[Decimal])
-    days = db.create_collection("days", type=model, native_types=True)
+    days = db.create_collection("days", type=model)
     for fee in (0.1, "0.10", Decimal("0.2")):
         days.update("a", {"$inc": {"total": fee}, "$addToSet": {"fees": fee}}, upsert=True)
     day = days.find_one_and_update({"fees": [0.1, 0.2]}, {"$pull": {"fees": {"$lte": 0.1}}})
@@ -112,7 +112,7 @@ def test_pipelines_compute_with_money(sales):
 def test_nested_durations_are_exact(db, define):
     step = define(took=timedelta | None)
     model = define(steps=list[step], by_name=dict[str, timedelta], pair=tuple[Decimal, timedelta])
-    runs = db.create_collection("runs", type=model, native_types=True)
+    runs = db.create_collection("runs", type=model)
     for took in (timedelta.max, timedelta.min, -timedelta.resolution, timedelta(0)):
         steps = [step(took=took), step(took=None)]
         run = model(steps=steps, by_name={"a": took}, pair=(PRICES[0], took))
@@ -124,7 +124,7 @@ def test_nested_durations_are_exact(db, define):
 
 def test_unvalidated_attributes_are_converted(db):
     model = dataclasses.make_dataclass("Model", [("prices", list[Decimal]), ("day", date)])
-    sales = db.create_collection("sales", type=model, native_types=True)
+    sales = db.create_collection("sales", type=model)
     sales.put("a", model([0, 19.99, "9.10"], "2026-03-01"))
     assert repr(sales.untyped["a"].values()) == repr([[Decimal(0), PRICES[1], PRICES[0]], DAY])
     for invalid in ("many", Decimal("NaN"), float("inf"), True):
@@ -134,16 +134,16 @@ def test_unvalidated_attributes_are_converted(db):
 
 def test_a_date_can_be_the_id(db, define):
     model = define(day=date, total=Decimal)
-    schema = Schema.from_model(model, native_types=True)
+    schema = Schema.from_model(model)
     for name, rules in (("free", None), ("checked", schema)):
-        days = db.create_collection(name, rules, type=model, id_field="day", native_types=True)
+        days = db.create_collection(name, rules, type=model, id_field="day")
         assert days.add(total := model(day=DAY, total=PRICES[0])) == "2026-03-01"
         assert days[DAY] == days.find_one({"day": {"$gte": DAY}}) == total
 
 
 def test_a_serializer_keeps_its_form(db):
     model = pydantic_model("Model", [("price", Annotated[Decimal, pydantic.PlainSerializer(str)])])
-    sales = db.create_collection("sales", type=model, native_types=True)
+    sales = db.create_collection("sales", type=model)
     sales.put("a", model(price=PRICES[0]))
     assert sales.untyped["a"]["price"] == "9.10" and sales.count({"price": Decimal("9.1")}) == 1
     with pytest.raises(QueryError, match="stored as strings. Store a number"):
@@ -151,7 +151,7 @@ def test_a_serializer_keeps_its_form(db):
 
 
 def test_queue_bodies(db, sales):
-    queue = db.queue("jobs", type=sales.type, native_types=True)
+    queue = db.queue("jobs", type=sales.type)
     id = queue.put(sales["0"])
     assert queue.jobs[id]["body"] == sales.untyped["0"].fields
     with queue.claim() as job:
@@ -160,7 +160,7 @@ def test_queue_bodies(db, sales):
 
 @pytest.mark.needs("atomic")
 def test_memoized_results(sales):
-    with velocity.open(native_types=True) as db:
+    with velocity.open() as db:
         cached = db.memoize(collection="results", type=sales.type)(lambda id: sales.pop(id))
         assert sales["0"] == cached("0") == cached("0")
         assert "Decimal('9.5')" in repr([each.fields for each in db["results"].scan()])
@@ -179,7 +179,7 @@ def test_concurrent_claims_lose_no_cent(sales):
 
 def test_one_class_serves_both_kinds_of_collection(db, define):
     model = define(price=Decimal)
-    native = db.create_collection("native", type=model, native_types=True)
+    native = db.create_collection("native", type=model)
     legacy = db.create_collection("legacy", type=model)
     for each, stored in ((native, PRICES[0]), (legacy, "9.10")):
         each.put("a", model(price=PRICES[0]))
@@ -190,7 +190,7 @@ def test_one_class_serves_both_kinds_of_collection(db, define):
 
 def test_a_join_converts_operands_for_the_joined_collection(db, define):
     model = define(day=date)
-    native = db.create_collection("native", type=model, native_types=True)
+    native = db.create_collection("native", type=model)
     legacy = db.create_collection("legacy", type=model)
     native["a"] = legacy["a"] = model(day=DAY)
     for one, other in ((native, legacy), (legacy, native)):
@@ -205,7 +205,7 @@ def test_schema_types_and_defaults(db):
         .add_field("day", "date", default=DAY)
         .add_field("at", "naive_time")
     )
-    sales = db.create_collection("sales", schema, native_types=True)
+    sales = db.create_collection("sales", schema)
     sales.put("a", {"at": "2026-03-01T12:00:00"})
     sales.evolve(schema.add_field("fees", "array", default=PRICES))
     assert repr(sales["a"].values()) == repr([NOON, Decimal("0.00"), DAY, PRICES])
@@ -231,7 +231,7 @@ def test_asyncio_with_a_default_function():
     async def main():
         async with velocity.aio.open(default=str) as db:
             legacy = await db.create_collection("legacy", type=model)
-            native = await db.create_collection("native", type=model, native_types=True)
+            native = await db.create_collection("native", type=model)
             for each in (legacy, native):
                 await each.put("a", model(PRICES[0], DAY))
             claimed = await native.find_one_and_update({"day": DAY}, {"$inc": {"price": 10.89}})

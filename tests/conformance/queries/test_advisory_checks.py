@@ -25,17 +25,17 @@ def migrate(db):
 
 def recreate(db):
     db.drop_collection("c")
-    db.create_collection("c", native_types=True).put("a", DUE)
+    db.create_collection("c").put("a", DUE)
 
 
 def rename(db):
-    db.create_collection("new", native_types=True).put("a", DUE)
+    db.create_collection("new").put("a", DUE)
     db.rename_collection("c", "old")
     db.rename_collection("new", "c")
 
 
 def output(db):
-    db.create_collection("new", native_types=True).put("a", DUE)
+    db.create_collection("new").put("a", DUE)
     db["new"].aggregate([{"$out": "c"}])
 
 
@@ -54,7 +54,7 @@ def replace(request):
 
 def test_a_transaction_queries_the_replacement(replace, scratch):
     db = scratch.open()
-    db.create_collection("c", native_types=True)
+    db.create_collection("c")
     replace(db)
     assert db.run_transaction(lambda tx: tx.count("c", DUE)) == 1
 
@@ -62,7 +62,7 @@ def test_a_transaction_queries_the_replacement(replace, scratch):
 @pytest.mark.needs("synchronous_api")
 def test_the_error_is_about_the_replacement(replace, scratch):
     db = scratch.open()
-    db.create_collection("c", native_types=True)
+    db.create_collection("c")
     replace(db)
     with pytest.raises(QueryError, match="without a time zone"):
         db.run_transaction(lambda tx: tx.find("c", AWARE))
@@ -78,7 +78,7 @@ def test_asyncio_forgets_the_findings_of_a_replaced_collection(in_transaction, s
 
     async def main():
         async with scratch.open_async() as db:
-            old = await db.create_collection("c", native_types=True)
+            old = await db.create_collection("c")
             await old.put("a", AWARE)
             for _ in range(2):
                 with pytest.raises(QueryError, match="with a time zone"):
@@ -99,7 +99,7 @@ def test_a_join_forgets_the_model_of_a_migrated_collection(scratch):
     db = scratch.open()
     prices = db.create_collection("prices", type=Price, native_types=False)
     prices.put("a", Price(Decimal("1.5")))
-    orders = db.create_collection("orders", native_types=True)
+    orders = db.create_collection("orders")
     pipeline = [{"$unionWith": "prices"}, {"$group": {"_id": None, "sum": {"$sum": "$amount"}}}]
     with pytest.raises(QueryError, match="the join"):
         orders.aggregate(pipeline)

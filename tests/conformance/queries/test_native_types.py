@@ -29,7 +29,7 @@ def db(request, scratch):
 
 @pytest.fixture
 def orders(db):
-    orders = db.create_collection("orders", native_types=True)
+    orders = db.create_collection("orders")
     orders.put("a", {"net": D("19.90"), "day": DAY, "parts": [D("0.10"), D("0.20")]})
     orders.put("b", {"net": D("0.10"), "day": date(2026, 3, 31)})
     orders.put("c", {"net": D("2.00"), "day": date(2026, 4, 1)})
@@ -47,7 +47,7 @@ def same(found, expected):
 
 @pytest.mark.parametrize("index", [None, "v", "-v"])
 def test_filters_and_sorts(db, index):
-    things = db.create_collection("things", native_types=True)
+    things = db.create_collection("things")
     things.put_many((id, {"v": value}) for id, value in ASCENDING.items())
     if index:
         things.create_index(index)

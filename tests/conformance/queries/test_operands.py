@@ -44,7 +44,7 @@ class Sale:
 @pytest.mark.needs("native_types", "atomic")
 def test_operands_of_another_kind(scratch):
     db = scratch.open()
-    sales = db.create_collection("c", native_types=True)
+    sales = db.create_collection("c")
     sales.put("a", SALE)
     for query in QUERIES:
         assert query(sales, RIGHT) and query(sales, RIGHT)  # with a cached plan
@@ -64,7 +64,7 @@ def test_operands_of_another_kind(scratch):
 @pytest.mark.needs("native_types", "atomic")
 def test_operands_in_expressions(scratch):
     """Every aware datetime is less than every date, so such a filter matches all or nothing."""
-    sales = scratch.open().create_collection("c", native_types=True)
+    sales = scratch.open().create_collection("c")
     sales.put("a", SALE)
     last_week = {"$dateSubtract": {"startDate": "$$NOW", "unit": "week", "amount": 1}}
     for expression in [
@@ -85,7 +85,7 @@ def test_operands_in_expressions(scratch):
 def test_operands_with_asyncio(scratch):
     async def main():
         async with scratch.open_async() as db:
-            sales = await db.create_collection("c", native_types=True)
+            sales = await db.create_collection("c")
             await sales.put("a", SALE)
             for query in QUERIES:
                 assert await query(sales, RIGHT)
@@ -105,7 +105,7 @@ def test_operands_with_asyncio(scratch):
 
 @pytest.mark.needs("native_types", "atomic")
 def test_an_error_requires_that_no_value_can_match(scratch):
-    sales = scratch.open().create_collection("c", native_types=True)
+    sales = scratch.open().create_collection("c")
     sales.put_many((f"s{n}", {"at": AWARE, "net": Decimal("0.1")}) for n in range(500))
     odd = {"at": NAIVE, "net": 0.1}
     for name, value in [*odd.items()] * 3:
@@ -171,7 +171,7 @@ def test_a_converted_operand_finds_the_writes_of_its_transaction(scratch):
 @pytest.mark.needs("native_types", "atomic")
 def test_a_schema_converts_operands_of_native_types(scratch):
     schema = Schema("c").add_field("net", "decimal").add_field("day", "date")
-    sales = scratch.open().create_collection("c", schema, native_types=True)
+    sales = scratch.open().create_collection("c", schema)
     sales.put("a", written := {"net": 19.99, "day": "2026-03-01"})
     assert sales.count(written) == sales.count({"net": {"$gte": "19.99", "$lt": 1e999}}) == 1
     with pytest.raises(QueryError, match="be a Decimal"):

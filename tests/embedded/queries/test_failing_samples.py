@@ -25,7 +25,7 @@ def db(error, tmp_path):
 
     backend = Unscannable(f"sqlite://{tmp_path}/data", ConnectOptions())
     with velocity.VelocityDB(backend=backend) as db:
-        db.create_collection("c", native_types=True).put("a", {"due": FILTER["due"]})
+        db.create_collection("c").put("a", {"due": FILTER["due"]})
         yield db
 
 

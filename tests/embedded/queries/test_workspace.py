@@ -185,7 +185,7 @@ def test_a_sort_keeps_every_type_of_value(tmp_path):
         *[Decimal("19.90"), Decimal("-1E+30"), date.min, datetime(2020, 1, 1, 0, 0, 0, 1)],
         datetime(1969, 12, 31, tzinfo=UTC),
     ]
-    with velocity.open(tmp_path, native_types=True) as db:
+    with velocity.open(tmp_path) as db:
         pairs = ((f"d{n}", {"n": n, "values": values, "text": "x" * 50_000}) for n in range(150))
         db.create_collection("large").put_many(pairs)
     stages = [IN_PYTHON, {"$sort": {"n": -1}}, WITHOUT_TEXT]

@@ -18,7 +18,7 @@ class HostileLog:
     def __init__(self, directory: Path, names: Iterable[str], index: str | None = None) -> None:
         self._directory = directory
         with velocity.open(directory / "first", storage_mode="persistent") as db:
-            data = db.create_collection("data", native_types=True)
+            data = db.create_collection("data")
             if index:
                 data.create_index([index])
             data.put("names", dict.fromkeys(names, None))

@@ -50,7 +50,7 @@ def test_schema_of_a_model():
         price: Decimal = Decimal("0.00")
         took: timedelta = timedelta(minutes=1)
 
-    assert repr(Schema.from_model(Sale, native_types=True)) == (
+    assert repr(Schema.from_model(Sale)) == (
         "Schema('Sale', at NAIVE_TIME required, day DATE, price DECIMAL default Decimal('0.00'), "
         "took DECIMAL default Decimal('60'))"
     )
@@ -64,4 +64,4 @@ def test_a_computed_default_makes_a_field_required():
         local: datetime | None = field(default_factory=datetime.now)
 
     assert Schema.from_model(Event)["at"].to_dict() == {"type": "TIME", "required": True}
-    assert Schema.from_model(Event, native_types=True)["local"].to_dict() == {"type": "NAIVE_TIME"}
+    assert Schema.from_model(Event)["local"].to_dict() == {"type": "NAIVE_TIME"}

@@ -379,7 +379,6 @@ vel_status backup_open(vel_backup *b, vel_engine *e, const backup_base *base, ve
     backup_header *h = &b->out.header;
     memcpy(h->database, e->uuid, sizeof h->database);
     if (base) memcpy(h->before, base->id, sizeof h->before);
-    h->native_types = atomic_get_acquire(&e->log.native_types);
     h->made = clock_wall_ns();
     vel_status status = engine_enter(e);
     if (status) return status;

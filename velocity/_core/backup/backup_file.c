@@ -21,7 +21,7 @@ static vel_status bad(const char **why, const char *text) {
 
 void backup_header_write(const backup_header *h, uint8_t *to) {
     memcpy(to, MAGIC, 8);
-    store_u32(to + 8, h->native_types ? BACKUP_FORMAT_NATIVE : BACKUP_FORMAT);
+    store_u32(to + 8, BACKUP_FORMAT);
     store_u32(to + 12, h->extent);
     memcpy(to + 16, h->database, 16);
     memcpy(to + 32, h->id, 16);
@@ -36,9 +36,8 @@ vel_status backup_header_read(const uint8_t *from, size_t size, backup_header *o
                               const char **why) {
     if (size < 8 || memcmp(from, MAGIC, 8)) return bad(why, "not a VelocityDB backup");
     if (size < BACKUP_HEADER_SIZE) return bad(why, "the file header is truncated");
-    out->native_types = load_u32(from + 8) == BACKUP_FORMAT_NATIVE;
-    if (load_u32(from + 8) != BACKUP_FORMAT && !out->native_types &&
-        load_u64(from + 88) == xxh3_64(from, 88, 0))
+    uint32_t format = load_u32(from + 8);
+    if ((format < 1 || format > BACKUP_FORMAT) && load_u64(from + 88) == xxh3_64(from, 88, 0))
         return bad(why, "the backup was written by a newer version of VelocityDB");
     if (load_u64(from + 88) != xxh3_64(from, 88, 0))
         return bad(why, "backup header checksum mismatch");

@@ -15,8 +15,7 @@
 
 #include "base/base.h"
 
-#define BACKUP_FORMAT 1
-#define BACKUP_FORMAT_NATIVE 2  /* the same layout; records may have native types */
+#define BACKUP_FORMAT 2  /* format 1 has the same layout, and no values of native types */
 #define BACKUP_HEADER_SIZE 96u
 #define BACKUP_BLOCK_HEADER 16u
 #define BACKUP_END_SIZE (BACKUP_BLOCK_HEADER + 64u + 8u)
@@ -36,7 +35,6 @@ typedef struct {
     uint64_t since;           /* BACKUP_CHANGES: the sequence number that they follow; else 0 */
     int64_t made;             /* ns since 1970 */
     backup_extent extent;
-    bool native_types;        /* the format is BACKUP_FORMAT_NATIVE */
 } backup_header;
 
 typedef enum {

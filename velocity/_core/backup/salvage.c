@@ -18,7 +18,6 @@ typedef struct {
     uint32_t id;
     vel_names *names;            /* owned: those that the backup has so far */
     bool listed;
-    bool native_types;           /* a document has one; determined only without a manifest */
 } salvage_collection;
 
 /* The metadata {"native_types": true}, as in py/embedded/metadata.py: the format, the size of an
@@ -293,8 +292,6 @@ static vel_status salvage_op(salvager *s, const segment_op *op, uint64_t at) {
         body_visit_names(r.body, r.body_size, require_name, &inventor);
         if (inventor.status) return inventor.status;
     }
-    if (op->kind == OP_PUT && !s->listed && !c->native_types)
-        c->native_types = body_has_native_types(r.body, r.body_size);
     return backup_out_record(s->out, op->collection, op->payload);
 }
 
@@ -397,7 +394,7 @@ static vel_status write_collections(salvager *s) {
         const char *name = name_of(s, s->collections[i].id, buffer, sizeof buffer);
         status = write_collection(s, s->collections[i].id, &(backup_collection){
             (const uint8_t *)name, (const uint8_t *)NATIVE_METADATA, (uint32_t)strlen(name),
-            s->collections[i].native_types ? sizeof NATIVE_METADATA - 1 : 0, 0, 0});
+            sizeof NATIVE_METADATA - 1, 0, 0});
     }
     return status;
 }

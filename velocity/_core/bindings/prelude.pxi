@@ -32,7 +32,7 @@ from functools import partial
 
 cdef object AnyTies, is_checked  # in C variables, because every query reads them
 from velocity._core.arguments import AnyTies, as_object, each, has_id_order, name_bytes, with_lists
-from velocity._core.foreign import plain, showing_id
+from velocity._core.foreign import has_native, plain, showing_id
 from velocity._core.reprs import lazy_repr, query_result_repr
 from velocity._core.suggestions import similar
 from velocity._core.usage import check_ids, check_offset, is_checked, misplaced_arguments, reject

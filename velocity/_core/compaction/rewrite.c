@@ -131,7 +131,7 @@ static vel_status output_end(rewrite *w) {
     s->id = log_take_id(log, &w->e->commit_lock);
     segment_name(s->path, sizeof s->path, log->directory, s->id, "seg");
     segment_header h = {s->id, s->base_seq, atomic_get_relaxed(&log->durable_seq), s->salt,
-                        s->kind, s->first, atomic_get_acquire(&log->native_types)};
+                        s->kind, s->first};
     segment_header_write(w->bytes.data, &h);
     s->tail = s->synced = w->bytes.size;
     frame_seal(w->bytes.data + SEGMENT_HEADER_SIZE, (uint32_t)(s->tail - SEGMENT_HEADER_SIZE),

@@ -77,6 +77,7 @@ vel_status catalog_add(vel_engine *e, uint32_t id, uint8_t level, const uint8_t 
     c->listed = true;
     c->names->read_only = e->options.read_only;
     c->names->budget = &e->names_budget;
+    names_set_legacy(c->names, true);  /* until catalog_adopt_types */
     keyspaces_add_keydir(e, c);
     if (engine_uses_memtables(e)) keyspaces_add(e, &c->ids);
     e->collections[e->collection_count++] = c;
@@ -224,14 +225,12 @@ vel_status catalog_metadata(vel_engine *e, const vel_collection *c, vel_buffer *
     return status;
 }
 
-void catalog_adopt_types(vel_engine *e, vel_collection *c) {
-    if (!metadata_native_types(c->metadata, c->metadata_size)) return;
-    atomic_set_release(&e->log.native_types, true);
-    names_enable_native_types(c->names);
+void catalog_adopt_types(vel_collection *c) {
+    if (!metadata_is_legacy(c->metadata, c->metadata_size)) names_set_legacy(c->names, false);
 }
 
 vel_status catalog_init_metadata(vel_collection *c, const uint8_t *data, size_t size) {
-    c->name[c->name_size + 1] = metadata_native_types(data, size);
+    c->name[c->name_size + 1] = !metadata_is_legacy(data, size);
     return size ? catalog_copy(data, size, &c->metadata, &c->metadata_size) : VEL_OK;
 }
 

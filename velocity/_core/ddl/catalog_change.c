@@ -57,7 +57,6 @@ static vel_status describe(vel_engine *e, bool clean, vel_manifest *m) {
     m->next_segment_id = e->log.prealloc_id ? e->log.prealloc_id : e->log.next_id;
     m->next_collection_id = e->next_collection_id;
     m->clean = clean;
-    m->native_types = atomic_get_acquire(&e->log.native_types);
     m->sealed_seq = e->log.seq;
     m->durable_seq = atomic_get_acquire(&e->log.durable_seq);
     m->last_stamp = stamp_to_store(e);
@@ -73,7 +72,6 @@ static vel_status describe(vel_engine *e, bool clean, vel_manifest *m) {
         manifest_collection *to = &m->collections[m->collection_count++];
         vel_status status = describe_collection(e->alive[i], to);
         if (status) return status;
-        m->native_types |= metadata_native_types(to->metadata, to->metadata_size);
     }
     for (uint32_t i = 0; i < e->log.count; i++) {
         const vel_segment *s = e->log.list[i];
@@ -220,9 +218,6 @@ static void change_swap(vel_engine *e, catalog_change *x) {
 static vel_status store_collection(vel_engine *e, const vel_collection *c, bool *in_place,
                                    vel_error *error) {
     manifest_collection m = {0};
-    bool new_format = metadata_native_types(c->metadata, c->metadata_size) &&
-                      !atomic_get_acquire(&e->log.native_types);
-    if (new_format) return store(e, false, NULL, in_place, error);
     vel_status status = manifest_check_exists(e->directory, error);
     if (status) return status;
     commit_lock_take(&e->commit_lock);
@@ -272,7 +267,7 @@ static vel_status change_store(vel_engine *e, catalog_change *x, vel_error *erro
         if (in_place && store(e, false, NULL, NULL, &revert_error)) log_fail(&e->log, error);
     }
     if (e->directory) status = record_result(e, status, error);
-    if (!status) catalog_adopt_types(e, x->c);
+    if (!status) catalog_adopt_types(x->c);
     if (!status && catalog_detect_queue(e, x->c)) log_fit_reserve(&e->log, &e->commit_lock);
     catalog_unlock_manifest(e);
     return status;
@@ -327,7 +322,7 @@ vel_status catalog_set_metadata(vel_engine *e, vel_collection *c, const uint8_t 
     if (status) return status;
     if (collection_dropped(c)) status = VEL_NOT_FOUND;
     if (!status) status = catalog_copy(data, size, &x.metadata, &x.metadata_size);
-    bool turns_native = metadata_native_types(data, size) && !name_is_native(collection_name(c));
+    bool turns_native = !metadata_is_legacy(data, size) && !name_is_native(collection_name(c));
     if (!status) status = (turns_native ? store_native : change_store)(e, &x, error);
     free(x.metadata);
     engine_leave(e);

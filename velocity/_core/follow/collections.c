@@ -27,7 +27,7 @@ static vel_status update_metadata(vel_follower *f, vel_collection *c,
     free(c->metadata);
     c->metadata = metadata;
     c->metadata_size = size;
-    catalog_adopt_types(f->e, c);
+    catalog_adopt_types(c);
     collection_metadata_changed(c);
     count_change(f);
     return VEL_OK;
@@ -46,7 +46,7 @@ static vel_status update_collection(vel_follower *f, const manifest_collection *
         if (status) return status;
         count_change(f);
     }
-    bool native = metadata_native_types(m->metadata, m->metadata_size);
+    bool native = !metadata_is_legacy(m->metadata, m->metadata_size);
     if (c->name_size != m->name_size || memcmp(c->name, m->name, m->name_size) ||
         native != name_is_native(c->name)) {
         catalog_name name;

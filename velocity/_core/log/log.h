@@ -84,7 +84,6 @@ typedef struct vel_log {
      * manifest covers the new segments (checkpoint/checkpoint.h). commit_lock. */
     bool defers_replacement;
     const vel_segment *replacement;
-    bool native_types;        /* files have the formats for native types; atomic, never cleared */
     uint64_t compressed_end;  /* compressed segments lie below this address; commit_lock */
     vel_sync_queue syncs;     /* selects the sync leader, which also seals */
     int64_t synced_at;        /* atomic: when a segment was last synced, in monotonic ns */

@@ -155,7 +155,7 @@ static vel_status segment_begin(vel_log *log, uint64_t size, uint64_t left, vel_
     s->first = log->next_address;
     uint8_t header[SEGMENT_HEADER_SIZE];
     segment_header h = {s->id, s->base_seq, atomic_get_relaxed(&log->durable_seq), s->salt,
-                        s->kind, s->first, atomic_get_acquire(&log->native_types)};
+                        s->kind, s->first};
     segment_header_write(header, &h);
     status = file_write(s->fd, s->path, 0, header, sizeof header, error);
     if (!status) status = log_add_segment(log, s);

@@ -121,8 +121,8 @@ static uint8_t *payload_write(const vel_manifest *m, uint8_t *p) {
 
 /* The seed distinguishes the two formats that have the same layout. */
 static uint64_t payload_checksum(const uint8_t *header, size_t begin) {
-    uint64_t size = load_u32(header + 12), native = load_u32(header + 8) == MANIFEST_FORMAT_NATIVE;
-    return xxh3_64(header + begin, (size_t)size, native << 32 | size);
+    uint64_t size = load_u32(header + 12), is_third = load_u32(header + 8) == 3;
+    return xxh3_64(header + begin, (size_t)size, is_third << 32 | size);
 }
 
 vel_status manifest_encode(const vel_manifest *m, vel_buffer *out) {
@@ -135,7 +135,7 @@ vel_status manifest_encode(const vel_manifest *m, vel_buffer *out) {
     vel_assert(end == payload + size);
     memset(to, 0, MANIFEST_HEADER_SIZE);
     memcpy(to, MANIFEST_MAGIC, 8);
-    store_u32(to + 8, m->native_types ? MANIFEST_FORMAT_NATIVE : MANIFEST_FORMAT);
+    store_u32(to + 8, MANIFEST_FORMAT);
     store_u32(to + 12, (uint32_t)size);
     store_u64(to + 16, payload_checksum(to, MANIFEST_HEADER_SIZE));
     out->size = (size_t)(end - out->data);
@@ -318,7 +318,7 @@ static const char *header_check(const uint8_t *data, size_t size, uint32_t *form
     if (memcmp(data, MANIFEST_MAGIC, 8) != 0) return "not a manifest (wrong magic number)";
     *where = 8;  /* also for the size and the checksum, which depend on the format */
     *format = load_u32(data + 8);
-    if (*format > MANIFEST_FORMAT_NATIVE)
+    if (*format > MANIFEST_FORMAT)
         return "the manifest has a newer format version. Open the database with the version of "
                "VelocityDB that wrote it";
     if (!*format) return "the manifest's format version is unknown";
@@ -398,10 +398,9 @@ static bool entry_is_valid(const uint8_t *data, size_t size, size_t at) {
 
 static void read_entries(reader *r, vel_manifest *m, const uint8_t *data, size_t size, size_t at) {
     uint64_t begin = at, durable = entries_durable(data);
-    m->whole = at == size;
-    m->native_types = load_u32(data + 8) == MANIFEST_FORMAT_NATIVE;
+    m->whole = at == size && load_u32(data + 8) == MANIFEST_FORMAT;
     r->item = data + at;
-    if (m->clean && !m->whole) reader_fail(r, VEL_E_CORRUPT, "unexpected data after the manifest");
+    if (m->clean && at != size) reader_fail(r, VEL_E_CORRUPT, "unexpected data after the manifest");
     while (!r->status && at < size && entry_is_valid(data, size, at)) {
         uint32_t length = load_u32(data + at), kind = load_u32(data + at + 4);
         r->item = data + at;

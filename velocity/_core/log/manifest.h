@@ -14,7 +14,7 @@
  *
  * An entry with a bad checksum ends the manifest, unless a slot records it as durable, in which
  * case the manifest is corrupt. Format 1 has a header of 24 bytes, and no slots, entries or
- * addresses. Format 3 has the layout of 2, and is written once a collection has had native types.
+ * addresses. Format 2 has the current layout, and no collections with native types.
  *
  * The manifest holds the catalog (collections with their name dictionaries), the segments ordered
  * by sequence number, and the seeds. Segments with an id of next_segment_id or more are newer than
@@ -31,16 +31,16 @@
 #include "log/fileio.h"
 #include "log/live_bitmap.h"
 
-#define MANIFEST_FORMAT 2
-#define MANIFEST_FORMAT_NATIVE 3
+#define MANIFEST_FORMAT 3
 #define MANIFEST_HEADER_SIZE 64u
 #define MANIFEST_SIZE_MAX ((uint64_t)1 << 30)
 #define METADATA_SIZE_MAX ((size_t)1 << 20)  /* bytes per collection */
 #define METADATA_FORMAT_NATIVE 3
 
-/* Whether a collection has native types. The core reads no other part of its metadata. */
-VEL_INLINE bool metadata_native_types(const uint8_t *metadata, size_t size) {
-    return size && *metadata == METADATA_FORMAT_NATIVE;
+/* Whether a collection is a legacy one, without native types. The core reads no other part of its
+ * metadata. */
+VEL_INLINE bool metadata_is_legacy(const uint8_t *metadata, size_t size) {
+    return !size || *metadata != METADATA_FORMAT_NATIVE;
 }
 
 typedef struct {
@@ -79,8 +79,7 @@ typedef struct {
     uint32_t collection_count;
     manifest_segment *segments;
     uint32_t segment_count;
-    bool whole;  /* not stored: the format is above 1, with no entries, not even a torn one */
-    bool native_types;  /* the format is MANIFEST_FORMAT_NATIVE */
+    bool whole;  /* not stored: the format is the current one, with no entries, not even a torn one */
 } vel_manifest;
 
 /* Where the next entry is appended. Zeroed: appending is not possible, so the manifest must be

@@ -30,7 +30,7 @@ bool segment_name_read(const char *name, const char *suffix, uint64_t *id) {
 void segment_header_write(uint8_t *to, const segment_header *h) {
     memset(to, 0, SEGMENT_HEADER_SIZE);
     memcpy(to, SEGMENT_MAGIC, 8);
-    store_u32(to + 8, h->native_types ? SEGMENT_FORMAT_NATIVE : SEGMENT_FORMAT);
+    store_u32(to + 8, SEGMENT_FORMAT);
     store_u32(to + 12, h->kind);
     store_u64(to + 16, h->id);
     store_u64(to + 24, h->base_seq);
@@ -59,7 +59,7 @@ vel_status segment_header_read(const uint8_t *from, size_t size, segment_header 
     if (segment_header_torn(from, size))
         return reject(why, "segment header checksum mismatch");
     uint32_t format = load_u32(from + 8);
-    if (format < 1 || format > SEGMENT_FORMAT_NATIVE)
+    if (format < 1 || format > SEGMENT_FORMAT)
         return reject(why, "unsupported segment format version. Open the database with the version "
                            "of VelocityDB that wrote it");
     out->kind = load_u32(from + 12);
@@ -67,7 +67,6 @@ vel_status segment_header_read(const uint8_t *from, size_t size, segment_header 
         return reject(why, "unknown segment type (written by a newer version)");
     if ((format == 1 && load_u64(from + 56)) || !all_zero(from + 96, from + SEGMENT_HEADER_SIZE))
         return reject(why, "reserved bytes in the segment header are not zero");
-    out->native_types = format == SEGMENT_FORMAT_NATIVE;
     out->id = load_u64(from + 16);
     out->base_seq = load_u64(from + 24);
     out->durable_seq = load_u64(from + 32);

@@ -53,8 +53,7 @@
 #include "log/directory.h"
 #include "value/record.h"
 
-#define SEGMENT_FORMAT 2
-#define SEGMENT_FORMAT_NATIVE 3  /* the same layout; records may have native types */
+#define SEGMENT_FORMAT 3  /* format 2 has the same layout, and no values of native types */
 #define SEGMENT_HEADER_SIZE 128u
 #define WATERMARK_AT 64u
 #define WATERMARK_SIZE 16u
@@ -87,7 +86,6 @@ typedef struct {
     uint64_t salt;
     uint32_t kind;
     uint64_t first;        /* log address; 0: unknown */
-    bool native_types;     /* the format is SEGMENT_FORMAT_NATIVE */
 } segment_header;
 
 /* suffix: "seg" or "run". */

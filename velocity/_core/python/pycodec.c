@@ -84,15 +84,6 @@ static int reject(const encoder *e, const char *format, ...) {
     return -1;
 }
 
-#define NATIVE_REMEDY \
-    "create the collection with native_types=True. migrate_types() converts an existing one"
-
-/* Whether a server has received this in place of a client's decimal or date (py/wire/values.py). */
-static bool is_native_placeholder(PyObject *value) {
-    const char *name = Py_TYPE(value)->tp_name;
-    return !strcmp(name, "Decimal") || !strcmp(name, "date");
-}
-
 /* Set _needs_default on the SchemaError that is being raised. Returns -1. */
 static int mark_needs_default(void) {
     if (!PyErr_ExceptionMatches(schema_error)) return -1;
@@ -107,12 +98,6 @@ static int mark_needs_default(void) {
 static int reject_type(const encoder *e, PyObject *value) {
     if (pytime_is_missing(value))
         return reject(e, "%R is not supported. Use None for a missing value", value);
-    if (pytime_check(value))
-        return reject(e, "naive datetimes are not supported. Use datetime.now(timezone.utc) or set "
-                         "tzinfo, or " NATIVE_REMEDY);
-    if (pydate_check(value) || pydecimal_check_exact(value) || is_native_placeholder(value))
-        return reject(e, "unsupported type %.100s. Convert it, or " NATIVE_REMEDY,
-                      Py_TYPE(value)->tp_name);
     reject(e, "unsupported type %.100s. Convert it, or pass default= to velocity.open()",
            Py_TYPE(value)->tp_name);
     return mark_needs_default();
@@ -207,12 +192,14 @@ VEL_INLINE int encode_text(encoder *e, PyObject *value) {
 }
 
 static int encode_naive(encoder *e, uint8_t tag, PyObject *value) {
-    if (!names_native_types(e->names) || pytime_is_missing(value)) return reject_type(e, value);
+    if (pytime_is_missing(value)) return reject_type(e, value);
+    if (names_is_legacy(e->names)) return reject(e, LEGACY_PROBLEM);
     e->p = naive_write(e->p, tag, pytime_read_naive(value));
     return 0;
 }
 
 static int encode_decimal(encoder *e, PyObject *value) {
+    if (names_is_legacy(e->names)) return reject(e, LEGACY_PROBLEM);
     vel_decimal d;
     int valid = pydecimal_read(value, &d);
     if (valid < 0) return -1;
@@ -333,7 +320,7 @@ VEL_INLINE uint8_t *plain_write(uint8_t *p, PyObject *value) {
 static __attribute__((noinline)) int encode_rare(encoder *e, PyObject *value) {
     if (pydate_check(value)) return encode_naive(e, TAG_DATE, value);
     e->ran_python = true;
-    int decimal = names_native_types(e->names) ? pydecimal_check(value) : 0;
+    int decimal = pydecimal_check(value);
     if (decimal) return decimal < 0 ? -1 : encode_decimal(e, value);
     int mapping = PyObject_IsInstance(value, mapping_type);
     if (mapping < 0) return -1;

@@ -5,24 +5,21 @@
 #include "python/pydecimal.h"
 #include "python/pytime.h"
 
-/* The dictionaries of append_encoded, with and without native types. Names are never removed. */
-static vel_names *key_names, *non_native_names;
+/* The dictionary of append_encoded. Names are never removed. */
+static vel_names *key_names;
 static PyObject *field_name;
 
 int pykey_init(void) {
-    if (!key_names) key_names = names_new();
-    if (!non_native_names) non_native_names = names_new();
-    if (!key_names || !non_native_names) {
+    if (!key_names && !(key_names = names_new())) {
         PyErr_NoMemory();
         return -1;
     }
-    names_enable_native_types(key_names);
     if (!field_name && !(field_name = PyUnicode_InternFromString("value"))) return -1;
     return 0;
 }
 
 /* General case: encode the value as a document of one field and take that field's key. */
-static vel_status append_encoded(PyObject *value, vel_names *names, size_t limit, vel_buffer *out) {
+static vel_status append_encoded(PyObject *value, size_t limit, vel_buffer *out) {
     uint8_t on_stack[512];
     vel_buffer body;
     vel_fields it;
@@ -31,17 +28,17 @@ static vel_status append_encoded(PyObject *value, vel_names *names, size_t limit
     PyObject *fields = PyDict_New();
     vel_status status = VEL_E_PYTHON;
     if (fields && PyDict_SetItem(fields, field_name, value) == 0 &&
-        body_encode(fields, names, &body) == 0) {
+        body_encode(fields, key_names, &body) == 0) {
         status = fields_begin(&it, body.data, body.size);
         if (!status) status = fields_next(&it, &f);
-        if (!status) status = value_key(f.value, f.next, names, limit, out);
+        if (!status) status = value_key(f.value, f.next, key_names, limit, out);
     }
     Py_XDECREF(fields);
     buffer_free(&body);
     return status;
 }
 
-static vel_status append(PyObject *value, vel_names *names, size_t limit, vel_buffer *out) {
+static vel_status append(PyObject *value, size_t limit, vel_buffer *out) {
     if (PyUnicode_CheckExact(value)) {
         Py_ssize_t size;
         const char *text = PyUnicode_AsUTF8AndSize(value, &size);
@@ -57,13 +54,12 @@ static vel_status append(PyObject *value, vel_names *names, size_t limit, vel_bu
     } else if (value == Py_None) {
         return value_key(NULL, NULL, NULL, limit, out);
     }
-    return append_encoded(value, names, limit, out);
+    return append_encoded(value, limit, out);
 }
 
-VEL_INLINE int append_or_raise(PyObject *value, vel_names *names, bool descending, size_t limit,
-                               vel_buffer *out) {
+int pykey_append(PyObject *value, bool descending, size_t limit, vel_buffer *out) {
     size_t start = out->size;
-    vel_status status = append(value, names, limit, out);
+    vel_status status = append(value, limit, out);
     if (!status && descending) status = value_key_descend(out, start, limit);
     if (!status) return 0;
     out->size = start;
@@ -73,17 +69,12 @@ VEL_INLINE int append_or_raise(PyObject *value, vel_names *names, bool descendin
     return -1;
 }
 
-int pykey_append(PyObject *value, bool descending, size_t limit, vel_buffer *out) {
-    return append_or_raise(value, key_names, descending, limit, out);
-}
-
-PyObject *pykey_bytes(PyObject *value, bool descending, bool native_types) {
-    vel_names *names = native_types ? key_names : non_native_names;
+PyObject *pykey_bytes(PyObject *value, bool descending) {
     uint8_t on_stack[256];
     vel_buffer key;
     PyObject *result = NULL;
     buffer_borrow(&key, on_stack, sizeof on_stack);
-    if (append_or_raise(value, names, descending, SIZE_MAX, &key) == 0)
+    if (pykey_append(value, descending, SIZE_MAX, &key) == 0)
         result = PyBytes_FromStringAndSize((const char *)key.data, (Py_ssize_t)key.size);
     buffer_free(&key);
     return result;

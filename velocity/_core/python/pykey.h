@@ -19,7 +19,7 @@ int pykey_init(void);
 int pykey_append(PyObject *value, bool descending, size_t limit, vel_buffer *out);
 
 /* The key as bytes: a new reference, or NULL with an exception. */
-PyObject *pykey_bytes(PyObject *value, bool descending, bool native_types);
+PyObject *pykey_bytes(PyObject *value, bool descending);
 
 /* Decode concatenated keys, each ascending or descending. Returns a new tuple, or NULL with an
  * exception (ValueError if a key is malformed). Equal values have the same key, so an integral

@@ -4,7 +4,7 @@
 #include <time.h>
 
 #include "value/arrow_plan.h"
-#include "value/decimal_text.h"
+#include "value/decimal.h"
 #include "value/record.h"
 #include "value/value_parts.h"
 #include "value/value_write.h"
@@ -121,7 +121,6 @@ static vel_status write_date(const column *c, const struct ArrowArray *a, int64_
     int64_t days;
     if (!read_days(c, read_int(a->buffers[1], at, c->width, true), &days))
         return reject(error, c, "dates must be in the years 1 to 9999");
-    if (!c->native) return write_bytes(c, a, at, out, error);
     out->size = (size_t)(naive_write(out->data + out->size, TAG_DATE, days * DAY_US) - out->data);
     return VEL_OK;
 }
@@ -233,54 +232,14 @@ static bool read_decimal(const column *c, const uint8_t *data, vel_decimal *out)
     return false;
 }
 
-#define EXACT_DIGITS 1000000000000000  /* 10^15: below it, a float keeps every digit */
-#define EXACT_POWER 22                 /* of ten, as a float */
-
-/* Find the nearest float. Returns false unless its shortest text has the decimal's value. */
-static bool float_with_digits(vel_decimal d, double *real) {
-    if (decimal_magnitude(d) < EXACT_DIGITS && d.exponent < 0 && d.exponent >= -EXACT_POWER) {
-        double power = 1;
-        for (int i = d.exponent; i; i++) power *= 10;
-        *real = (double)(int64_t)d.coefficient / power;
-        return true;
-    }
-    char text[DECIMAL_TEXT_MAX];
-    vel_decimal shown;
-    *decimal_format(text, d) = 0;
-    *real = strtod(text, NULL);
-    return decimal_from_float(*real, &shown) && !decimal_order(d, shown);
-}
-
-/* Write a decimal as an int if it is integral, otherwise as a float. Returns the byte after it, or
- * NULL if a digit would be lost. */
-static uint8_t *number_write(uint8_t *p, vel_decimal d) {
-    int64_t integer;
-    double real;
-    while (d.exponent < 0 && d.coefficient % 10 == 0) {
-        d.coefficient /= 10;
-        d.exponent++;
-    }
-    if (d.exponent >= 0 && decimal_to_int(d, &integer)) return int_write(p, integer);
-    if (!float_with_digits(d, &real)) return NULL;
-    *p = TAG_F64;
-    memcpy(p + 1, &real, 8);
-    return p + 9;
-}
-
 /* Requires: `out` has space for a decimal. */
 static vel_status write_decimal(const column *c, const uint8_t *data, vel_buffer *out,
                                 vel_error *error) {
     vel_decimal d;
-    uint8_t *end = NULL;
-    if (read_decimal(c, data, &d))
-        end = (c->native ? decimal_write : number_write)(out->data + out->size, d);
-    if (!end && c->native)
+    if (!read_decimal(c, data, &d))
         return reject(error, c, "a decimal must have at most 34 digits and an exponent from -128 "
                                 "to 127. Round the column first");
-    if (!end)
-        return reject(error, c, "a decimal has more digits than an integer or a float can hold. "
-                                "Cast the column first, or use native_types=True");
-    out->size = (size_t)(end - out->data);
+    out->size = (size_t)(decimal_write(out->data + out->size, d) - out->data);
     return VEL_OK;
 }
 
@@ -308,6 +267,8 @@ static vel_status write_value(const column *c, const struct ArrowArray *a, int64
         out->size++;
         return VEL_OK;
     }
+    if (c->in_legacy && (c->zoneless || c->kind == COLUMN_DATE || c->kind == COLUMN_DECIMAL))
+        return reject(error, c, LEGACY_PROBLEM);
     switch (c->kind) {
     case COLUMN_BOOL:
         *p++ = ((const uint8_t *)a->buffers[1])[at / 8] >> at % 8 & 1 ? TAG_TRUE : TAG_FALSE;

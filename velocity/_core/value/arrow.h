@@ -40,8 +40,7 @@ typedef struct arrow_plan arrow_plan;
 typedef struct {
     const char *id_field;    /* the column that supplies the ids, or NULL */
     bool keep_id;            /* it is also stored as a field */
-    const int64_t *east_us;  /* the UTC offset of times without a zone. If NULL, they remain naive,
-                              * which requires native types */
+    const int64_t *east_us;  /* the UTC offset of times without a zone. If NULL, they stay naive */
     bool *declined;          /* a zeroed flag for each column, or NULL if nothing else converts */
 } arrow_options;
 

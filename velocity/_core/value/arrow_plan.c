@@ -68,9 +68,7 @@ static vel_status plan_time(const planner *p, column *c, const struct ArrowSchem
         return VEL_OK;
     }
     c->zoneless = true;
-    if (c->native) return VEL_OK;
-    return reject(p->error, c, "the timestamps have no time zone. Pass one, such as "
-                               "timezone=\"UTC\", or use a collection with native_types=True");
+    return VEL_OK;
 }
 
 /* "d:10,2" has ten digits, two after the point, in 128 bits. A third number is the bit width. */
@@ -117,7 +115,7 @@ static const uint8_t *extension_of(const struct ArrowSchema *s) {
 
 static vel_status plan_column(const planner *p, column *c, const struct ArrowSchema *s, int depth) {
     c->name = s->name ? s->name : "";
-    c->native = p->names->native_types;
+    c->in_legacy = names_is_legacy(p->names);
     size_t size = strlen(c->name);
     if (!utf8_valid((const uint8_t *)c->name, size))
         return bad_type(p, c, s, "the name is not valid UTF-8");

@@ -26,7 +26,7 @@ typedef struct column {
     int64_t per_us, us_per; /* times: units per microsecond, and microseconds per unit */
     int64_t east_us;        /* times without a zone: the UTC offset to assume */
     bool zoneless;          /* times that are stored as naive ones */
-    bool native;            /* the collection has native types */
+    bool in_legacy;         /* the collection rejects native types */
     uint32_t count;         /* of inner columns */
     struct column *inner;   /* an object's fields, a list's items, or a dictionary's values */
 } column;

@@ -71,20 +71,23 @@ typedef struct vel_names {
     uint8_t seal_use;               /* name_use; atomic */
     bool sealed;                    /* release */
     bool read_only;                 /* another engine assigns the numbers: only names_read adds */
-    bool native_types;              /* atomic; never cleared */
+    bool is_legacy;                 /* atomic */
     bool has_id;                    /* atomic; never cleared */
 } vel_names;
 
 /* Whether "_id" has been one of the names. If not, no encoded document has such a field. */
 VEL_INLINE bool names_has_id(const vel_names *n) { return atomic_get_relaxed(&n->has_id); }
 
-/* Whether values of the native types (value.h) may be encoded with this dictionary. */
-VEL_INLINE bool names_native_types(const vel_names *n) {
-    return atomic_get_acquire(&n->native_types);
+/* Whether it belongs to a legacy collection, which rejects the native types (value.h). */
+VEL_INLINE bool names_is_legacy(const vel_names *n) { return atomic_get_acquire(&n->is_legacy); }
+VEL_INLINE void names_set_legacy(vel_names *n, bool is_legacy) {
+    atomic_set_release(&n->is_legacy, is_legacy);
 }
-VEL_INLINE void names_enable_native_types(vel_names *n) {
-    atomic_set_release(&n->native_types, true);
-}
+
+/* The end of each message about a value that such a dictionary rejects. */
+#define LEGACY_PROBLEM \
+    "the collection is of an earlier release, and stores no decimals, dates or naive datetimes. " \
+    "Convert it with migrate_types()"
 
 /* Returns NULL if out of memory. The caller frees the result with names_free. */
 vel_names *names_new(void);

@@ -22,7 +22,7 @@
  *              east of UTC (never 0)                  0x40..7F   ASCII string of tag-0x40 bytes
  *                                                     0x80..FF   the int tag-0x90, -16..111
  *
- * The *native types* occur only in collections that enable them (vel_names.native_types):
+ * The *native types* do not occur in legacy collections (names_is_legacy):
  *
  *   0x15/0x16  decimal: i8 exponent, i64 / i128 coefficient (the smaller that holds it); decimal.h
  *   0x17       date: i32 days since 1970
@@ -187,8 +187,6 @@ VEL_INLINE vel_status fields_next(vel_fields *it, vel_field *out) {
  * has a native type. */
 vel_status body_validate(const uint8_t *body, size_t size, uint32_t name_count, size_t *where,
                          const char **why);
-/* Whether a body has a value of a native type, at any depth. Requires: it is valid. */
-bool body_has_native_types(const uint8_t *body, size_t size);
 
 /* Fill *error for a body that body_validate would reject. Returns VEL_E_CORRUPT. */
 vel_status body_unreadable(vel_error *error);

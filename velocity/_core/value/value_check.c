@@ -6,7 +6,6 @@
 typedef struct {
     const uint8_t *base;   /* offsets are counted from here */
     uint32_t name_count;
-    bool has_native;
     size_t where;
     const char *why;
 } checker;
@@ -58,7 +57,6 @@ static const uint8_t *check_string(checker *c, const uint8_t *p, const uint8_t *
 }
 
 static const uint8_t *check_native(checker *c, const uint8_t *p, const uint8_t *next) {
-    c->has_native = true;
     c->where = (size_t)(p - c->base);
     if (tag_is_naive(*p))
         return time_valid(naive_read(p), 0) ? next : reject(c, p, "datetime out of range");
@@ -167,10 +165,4 @@ vel_status body_validate(const uint8_t *body, size_t size, uint32_t name_count, 
     if (valid) return VEL_OK;
     *why = c.why;
     return VEL_E_CORRUPT;
-}
-
-bool body_has_native_types(const uint8_t *body, size_t size) {
-    checker c = {.base = body, .name_count = UINT32_MAX};
-    check_body(&c, body, body + size, 0);
-    return c.has_native;
 }

@@ -131,7 +131,7 @@ static bool add_value(const copy *c, const uint8_t *p, const uint8_t *end, int d
     if (is_container(*p))
         return depth < VALUE_DEPTH_MAX &&
                add_container(c, *p <= TAG_LIST32, inside(p), end, depth + 1);
-    if (tag_is_native(*p) && !c->to_inline && !c->renumbered && !names_native_types(c->names))
+    if (tag_is_native(*p) && !c->to_inline && !c->renumbered && names_is_legacy(c->names))
         return false;
     if (buffer_reserve(c->out, (size_t)(end - p))) return false;
     memcpy(c->out->data + c->out->size, p, (size_t)(end - p));

@@ -15,7 +15,7 @@ from collections.abc import Awaitable, Callable, Generator, Mapping
 from contextlib import suppress
 from datetime import datetime, timedelta
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Protocol, cast, overload
+from typing import TYPE_CHECKING, Any, Protocol, Unpack, cast, overload
 
 from velocity._core.document import Document
 from velocity._core.engine import WouldBlock, close_block
@@ -56,7 +56,7 @@ from velocity.py.api.typed.collection import TypedCollection
 from velocity.py.api.typed.documents import given
 from velocity.py.backup.verify import verify as sync_verify
 from velocity.py.client.remote import RemoteBackend, RemoteCollection
-from velocity.py.config.settings import Config
+from velocity.py.config.settings import Config, Retired
 from velocity.py.config.values import QUEUE_ATTEMPTS, QUEUE_KEEP, QUEUE_LEASE
 from velocity.py.embedded.backend import EmbeddedBackend
 from velocity.py.embedded.collection import EmbeddedCollection
@@ -507,8 +507,8 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         consistency: Consistency | str | None = None,
         if_not_exists: bool = False,
         shard: bool = True,
-        native_types: bool | None = None,
         type: None = None,
+        **retired: Unpack[Retired],
     ) -> AsyncCollection: ...
     @overload
     async def create_collection[T](
@@ -519,11 +519,11 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         consistency: Consistency | str | None = None,
         if_not_exists: bool = False,
         shard: bool = True,
-        native_types: bool | None = None,
         type: type[T],
         id_field: str | None = None,
         version_field: str | None = None,
         revision_field: str | None = None,
+        **retired: Unpack[Retired],
     ) -> AsyncTypedCollection[T]: ...
     async def create_collection(
         self,
@@ -533,11 +533,11 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         consistency: Consistency | str | None = None,
         if_not_exists: bool = False,
         shard: bool = True,
-        native_types: bool | None = None,
         type: Any = None,
         id_field: str | None = None,
         version_field: str | None = None,
         revision_field: str | None = None,
+        **retired: Unpack[Retired],
     ) -> Any:
         """Create a collection and return it. See `VelocityDB.create_collection`."""
         create: Any = self._sync.create_collection
@@ -552,7 +552,8 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
             type=type,
             id_field=id_field,
             version_field=version_field,
-            **given({"revision_field": revision_field, "native_types": native_types}),
+            revision_field=revision_field,
+            **retired,
         )
         return self._wrapped(made)
 
@@ -613,7 +614,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         keep: float | timedelta | None = QUEUE_KEEP,
         consistency: Consistency | str | None = None,
         create: bool = True,
-        native_types: bool | None = None,
+        **retired: Unpack[Retired],
     ) -> AsyncQueue[Body]:
         """Return a job queue, and create it if it does not exist. See `VelocityDB.queue`."""
         queue = await self._runner.wait(
@@ -625,7 +626,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
             keep=keep,
             consistency=consistency,
             create=create,
-            native_types=native_types,
+            **retired,
         )
         return await self._runner.wait(self._async_queue, queue)
 

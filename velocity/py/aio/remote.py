@@ -21,7 +21,6 @@ from velocity.py.client.loop_connection import LoopConnection
 from velocity.py.client.recovery import Recovery
 from velocity.py.client.remote import RemoteBackend, RemoteCollection
 from velocity.py.config.settings import NAME_LEASE
-from velocity.py.rpc.mixed_calls import MIXED, converted, needs_conversion
 from velocity.py.rpc.requests import BY_ONE_ID, EDIT, READS, UNCHANGED, Request, request_for
 from velocity.py.runtime.runner import Runner
 from velocity.py.wire.frames import CALL, ERROR, FRAGMENT_SIZE, Message
@@ -50,9 +49,6 @@ class RemoteRunner(Runner):
 
     async def _call(self, method: Method, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         """Like RemoteBackend.send."""
-        if method.name in MIXED and needs_conversion(self._backend, method, args, kwargs):
-            call = self._backend, method, self._collection, args, kwargs
-            args, kwargs = await self.wait(converted, *call)  # it may look collections up
         payload = self._backend.message(method, self._collection, args, kwargs)
         reads = method.only_reads([*args, *kwargs.values()])
         if (loop_pool := self._loops.current(self._pool)) is None:

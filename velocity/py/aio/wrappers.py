@@ -75,7 +75,7 @@ class AsyncCollectionBase[C: Collection | TypedCollection[Any]](AsyncWrapper[C],
 
     @property
     def native_types(self) -> bool:
-        """Whether the collection stores `Decimal`, `date` and naive `datetime` values."""
+        """False for a collection of an earlier release that still needs `migrate_types`."""
         return self._sync.native_types
 
     @property

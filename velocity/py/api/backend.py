@@ -78,7 +78,7 @@ class Capabilities:
         change_count: `Collection.change_count` is supported.
         long_batches: A batch has no time limit. Otherwise a large one can fail, especially if
             other clients keep writing its documents.
-        native_types: Collections may be created with `native_types=True`.
+        native_types: Documents may have `Decimal`, `date` and naive `datetime` values.
         snapshots: `VelocityDB.snapshot` is supported.
         reads_may_wait: A read by id may block, so `velocity.aio` runs it in a thread.
         writes_may_wait: A write by id may block, so `velocity.aio` runs it in a thread.

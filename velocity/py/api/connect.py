@@ -2,12 +2,13 @@
 
 import os
 from dataclasses import replace
+from typing import Unpack
 
 from velocity._core.errors import ConfigError
 from velocity._core.foreign import Default
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.schemes import ConnectOptions, backend_for_addresses, backend_for_url
-from velocity.py.config.settings import flag_setting, seconds_setting
+from velocity.py.config.settings import Retired, check_retired, flag_setting, seconds_setting
 from velocity.py.config.tls import TLSConfig, is_overridden, tls_setting
 from velocity.py.wire.addresses import UNIX
 
@@ -54,7 +55,7 @@ def connect(
     insecure: bool = False,
     tracing: bool = False,
     token: str | None = None,
-    native_types: bool = False,
+    **retired: Unpack[Retired],
 ) -> VelocityDB:
     """Connect to a database server, or open a storage backend by its URL.
 
@@ -73,7 +74,7 @@ def connect(
             authentication.
         tracing: Emit an OpenTelemetry span for each call.
         token: An access token to which the server's configuration grants a role.
-        native_types: New collections store `Decimal`, `date` and naive `datetime` values as such.
+        **retired: Options of earlier releases, which have no effect.
 
     Returns:
         The database, with the same methods as one that is opened in this process.
@@ -89,7 +90,7 @@ def connect(
         tls_setting(tls), seconds_setting("timeout", timeout), default, insecure, _checked(token)
     )
     tracing = flag_setting("tracing", tracing)
-    native_types = flag_setting("native_types", native_types)
+    check_retired(retired, "connect")
     if not any(map(_is_url, addresses)):
         backend = backend_for_addresses(list(addresses), options)
     elif len(addresses) == 1:
@@ -101,6 +102,6 @@ def connect(
     except BaseException:
         backend.close()
         raise
-    db._suggests_names, db._native_default = True, native_types
+    db._suggests_names = True
     db._connected_to = _anchored(addresses, options)
     return db

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from datetime import timedelta
 from functools import partial
-from typing import TYPE_CHECKING, Any, Concatenate, cast, overload
+from typing import TYPE_CHECKING, Any, Concatenate, Unpack, cast, overload
 
 from velocity._core.engine import CASResult, QueryResult, begin_transaction
 from velocity._core.errors import (
@@ -33,11 +33,19 @@ from velocity._core.usage import advisory
 from velocity.py.api.backend import Backend, Capabilities, backend_for_config
 from velocity.py.api.checks.usage import note_schema
 from velocity.py.api.collection import Collection
+from velocity.py.api.definitions.creation import create_collection
 from velocity.py.api.handles import CollectionEntries, ProxyCollection, Tracer
 from velocity.py.api.memoized.decorator import memoize
 from velocity.py.api.methods import METHODS, Call, Method, Timeout, intercepted
 from velocity.py.api.signatures import Described, GetByName, NamedMethod, PopByName
-from velocity.py.config.settings import Config, consistency_setting, flag_setting, seconds_setting
+from velocity.py.config.settings import (
+    Config,
+    Retired,
+    check_retired,
+    consistency_setting,
+    flag_setting,
+    seconds_setting,
+)
 from velocity.py.config.values import QUEUE_ATTEMPTS, QUEUE_KEEP, QUEUE_LEASE
 from velocity.py.records.enums import Consistency
 from velocity.py.runtime.deferred import Deferred
@@ -127,7 +135,6 @@ class VelocityDB:
         self._intercepts = self._tracer is not None or _may_intercept(type(self._opened))
         # A cluster node wraps its own backends, and there a failed lookup is routine.
         self._suggests_names = backend is None
-        self._native_default = config.native_types
         self._entries = CollectionEntries()
         self._handles = self._entries.handles
         # Transactions in the core use the cached handles directly.
@@ -198,8 +205,8 @@ class VelocityDB:
         consistency: Consistency | str | None = None,
         if_not_exists: bool = False,
         shard: bool = True,
-        native_types: bool | None = None,
         type: None = None,
+        **retired: Unpack[Retired],
     ) -> Collection: ...
     @overload
     def create_collection[T](
@@ -210,11 +217,11 @@ class VelocityDB:
         consistency: Consistency | str | None = None,
         if_not_exists: bool = False,
         shard: bool = True,
-        native_types: bool | None = None,
         type: type[T],
         id_field: str | None = None,
         version_field: str | None = None,
         revision_field: str | None = None,
+        **retired: Unpack[Retired],
     ) -> TypedCollection[T]: ...
     @intercepted
     def create_collection(
@@ -225,11 +232,11 @@ class VelocityDB:
         consistency: Consistency | str | None = None,
         if_not_exists: bool = False,
         shard: bool = True,
-        native_types: bool | None = None,
         type: Any = None,
         id_field: str | None = None,
         version_field: str | None = None,
         revision_field: str | None = None,
+        **retired: Unpack[Retired],
     ) -> Any:
         """Create a collection and return it.
 
@@ -245,34 +252,55 @@ class VelocityDB:
             shard: On a sharded MongoDB, spread the documents over all shards. False keeps them on
                 one, which suits queues. Other backends record False for `velocity.copy`, also in
                 an existing collection. One that is already spread stays so, with a warning.
-            native_types: Store `Decimal`, `date` and naive `datetime` values as such. None selects
-                the `native_types` of `open` or `connect`, and accepts any existing collection.
             type: Return a `TypedCollection` of this class, as `collection` does. The class is not
                 stored, and implies no schema.
             id_field: The class's id field, as for `collection`.
             version_field: The class's version field, as for `collection`.
             revision_field: The class's revision field, as for `collection`.
+            **retired: Options of earlier releases, which have no effect.
 
         Raises:
             DuplicateKeyError: The collection exists, and `if_not_exists` is False.
-            SchemaError: The name or the schema is invalid, or `schema` or `native_types` differs
-                from that of the existing collection.
-            ConfigError: The backend, the server or a node does not support native types.
+            SchemaError: The name or the schema is invalid, or `schema` differs from that of the
+                existing collection.
             ConsistencyError: `consistency` differs from the level of the existing collection.
         """
+        check_retired(retired, "create_collection")
         typed = self._typing(type, id_field, version_field, revision_field)
+        return typed(self._create(name, schema, consistency, if_not_exists, shard))
+
+    def _create_legacy(
+        self,
+        name: str,
+        schema: Any = None,
+        *,
+        consistency: Any = None,
+        if_not_exists: bool = False,
+        shard: bool = True,
+    ) -> Collection:
+        """Like `create_collection`, for the documents of a collection of an earlier release."""
+        return self._create(name, schema, consistency, if_not_exists, shard, is_legacy=True)
+
+    def _create(
+        self,
+        name: str,
+        schema: Any,
+        consistency: Any,
+        if_not_exists: bool,
+        shard: bool,
+        is_legacy: bool = False,
+    ) -> Collection:
         requested = None
         if schema is not None:
             from velocity.py.schema.definition import schema_of
 
             requested = schema_of(schema)
         level = None if consistency is None else consistency_setting("consistency", consistency)
-        native = self._native_default if native_types is None else native_types
-        flags = flag_setting("shard", shard), flag_setting("native_types", native)
-        if self._create(name, requested, level, *flags):
+        shard = flag_setting("shard", shard)
+        if create_collection(self._backend, name, requested, level, shard, is_legacy):
             with outcomes.finishing("The collection was created"):
                 self._refresh_handle(name)
-                return typed(self.collection(name))
+                return self.collection(name)
         if not if_not_exists:
             raise DuplicateKeyError(
                 f"collection {name!r} already exists",
@@ -285,11 +313,6 @@ class VelocityDB:
                 f"collection {name!r} already exists with consistency level "
                 f"{collection.consistency.value!r}, not {level.value!r}"
             )
-        if native_types not in (None, collection.native_types):
-            raise SchemaError(
-                f"collection {name!r} already exists with native_types={collection.native_types}",
-                remedy="Use migrate_types() to convert it" if native_types else None,
-            )
         if requested is not None and not requested._has_rules_of(collection.schema):
             raise SchemaError(
                 f"collection {name!r} already exists with a different schema. "
@@ -300,26 +323,7 @@ class VelocityDB:
             with suppress(PermissionDeniedError, StorageError):
                 if (handle := self._handle(name)).shard:
                     handle._backend.mark_unsharded(handle)
-        return typed(self.collection(name))
-
-    def _create(
-        self, name: str, schema: Schema | None, level: Consistency | None, shard: bool, native: bool
-    ) -> bool:
-        """Create a collection. Return False if it exists."""
-        backend = self._backend
-        if not native:
-            if schema is not None and schema._native_field():
-                if name in self:  # which may have native types
-                    return False
-                schema._check_types(native)
-            create = backend.create_collection if shard else backend.create_unsharded_collection
-            return create(name, schema, level)
-        try:
-            return backend.create_native_collection(name, schema, level, shard)
-        except ConfigError:
-            if name in self:  # it can be used without support for native types
-                return False
-            raise
+        return self.collection(name)
 
     def _typing(self, model: Any, *names: Any) -> Callable[[Collection], Any]:
         """Check these arguments, and return a function that applies them to a handle."""
@@ -660,7 +664,7 @@ class VelocityDB:
         keep: float | timedelta | None = QUEUE_KEEP,
         consistency: Consistency | str | None = None,
         create: bool = True,
-        native_types: bool | None = None,
+        **retired: Unpack[Retired],
     ) -> Queue[Body]:
         """Return a job queue, and create it if it does not exist.
 
@@ -675,21 +679,18 @@ class VelocityDB:
             keep: Seconds for which a done job stays, with its result. None keeps it forever.
             consistency: The consistency level of a new queue. None selects `"strong"`.
             create: Create the queue if it does not exist.
-            native_types: Allow `Decimal`, `date` and naive `datetime` values in bodies and results,
-                as for `create_collection`.
+            **retired: Options of earlier releases, which have no effect.
 
         Raises:
             NotFoundError: The queue does not exist, and `create` is False.
             ConfigError: An argument is invalid, the name is that of another collection with
                 documents, or the database evicts documents.
             ConsistencyError: The level is `"eventual"`, or differs from that of the existing queue.
-            SchemaError: `native_types` differs from that of the existing queue.
         """
         from velocity.py.api.queue.catalog import open_queue
 
-        return open_queue(
-            self, name, lease, max_attempts, keep, consistency, create, type, native_types
-        )
+        check_retired(retired, "queue")
+        return open_queue(self, name, lease, max_attempts, keep, consistency, create, type)
 
     def list_queues(self) -> list[str]:
         """Return the names of all queues, sorted."""

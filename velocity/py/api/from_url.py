@@ -9,6 +9,7 @@ from velocity._core.suggestions import unknown_name_error
 from velocity.py.api.connect import connect
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.open import open
+from velocity.py.config.settings import Retired
 from velocity.py.config.tls import TLSConfig
 
 FORMS = "velocity:///DIRECTORY, velocity://HOST:PORT or velocity://?socket=PATH"
@@ -18,7 +19,7 @@ _NUMBER = re.compile(r"-?\d+(\.\d*)?(e-?\d+)?", re.ASCII | re.IGNORECASE)
 # The parameters, each with its type. A size is a number, or a string such as 64MB.
 _OF_DIRECTORY: dict[str, type] = {
     **dict.fromkeys(["create", "read_only", "share", "sync_writes"], bool),
-    **dict.fromkeys(["native_types", "tracing"], bool),
+    **dict.fromkeys(["tracing", *Retired.__optional_keys__], bool),
     **dict.fromkeys(["cache_size", "flush_interval", "lock_timeout", "max_memory"], float),
     **dict.fromkeys(["history_age", "history_size"], float),
     **dict.fromkeys(["query_memory", "query_timeout", "slow_query", "timeout"], float),
@@ -26,7 +27,7 @@ _OF_DIRECTORY: dict[str, type] = {
 }
 _TLS_FILES = "tls_ca", "tls_cert", "tls_key"
 _OF_SERVER: dict[str, type] = {
-    **dict.fromkeys(["insecure", "native_types", "tracing"], bool),
+    **dict.fromkeys(["insecure", "tracing", *Retired.__optional_keys__], bool),
     **dict.fromkeys(["socket", "token", *_TLS_FILES], str),
     "timeout": float,
 }

@@ -66,8 +66,8 @@ class CollectionHandle(Collection):
         return self._identity[2]
 
     @property
-    def _native_types(self) -> bool:
-        return self._identity[3]
+    def _is_legacy(self) -> bool:
+        return not self._identity[3]
 
     @property
     def _stale(self) -> bool:
@@ -93,8 +93,8 @@ class ProxyCollection(CollectionHandle):
         return self._inner._level
 
     @property
-    def _native_types(self) -> bool:
-        return self._inner._native_types
+    def _is_legacy(self) -> bool:
+        return self._inner._is_legacy
 
     @property
     def _stale(self) -> bool:

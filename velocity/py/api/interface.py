@@ -13,7 +13,8 @@ from contextlib import AbstractContextManager, nullcontext
 from typing import TYPE_CHECKING, Any, cast
 
 from velocity._core.document import Document
-from velocity._core.foreign import plain
+from velocity._core.errors import QueryError, VelocityError
+from velocity._core.foreign import has_native, plain
 from velocity._core.limits import LongList
 from velocity._core.usage import PymongoRemedies
 from velocity.py.api.backend import Backend, BackendSnapshot, Op, unsupported
@@ -67,9 +68,9 @@ class Handle(PymongoRemedies, ABC):
         """Whether VelocityDB must ask the backend for a new handle of this name."""
 
     @property
-    def _native_types(self) -> bool:
-        """The value of `Collection.native_types`, which the core supplies for its handles."""
-        return False
+    def _is_legacy(self) -> bool:
+        """Whether it lacks native types, as the collections of earlier releases may."""
+        return True
 
     @property
     def _evicts(self) -> bool:
@@ -120,17 +121,30 @@ class Handle(PymongoRemedies, ABC):
         """Raise if this handle reads a snapshot, before a write that bypasses its methods."""
 
     def _converted(self, value: Any) -> Any:
-        """Convert foreign values to those that this collection holds."""
-        return plain(value, self._backend.default, self._native_types)
+        """Convert foreign values to those that documents hold."""
+        return plain(value, self._backend.default)
+
+    def _checked[T](self, operands: T, error: type[VelocityError] = QueryError) -> T:
+        """Reject the native values in the converted operands of a legacy collection.
+
+        They would not equal the strings that it has in their place. The encoder checks documents.
+        """
+        if self._is_legacy and has_native(operands):
+            raise error(
+                f"collection {cast('Collection', self).name!r} is of an earlier release, and stores no "
+                "decimals, dates or naive datetimes",
+                remedy="Convert it with migrate_types()",
+            )
+        return operands
 
     def _plain[T](self, argument: T) -> T:
         """Convert the values in a filter or a projection. Return anything else for validation."""
         if isinstance(argument, Mapping):
-            argument = self._converted(argument)
+            argument = self._checked(self._converted(argument))
         return argument
 
     def _plain_filter(self, filter: Any) -> Mapping[str, Any]:
-        return checked_filter(filter, self._backend.default, self._native_types)
+        return self._checked(checked_filter(filter, self._backend.default))
 
 
 class QueryExecutor(Handle):
@@ -209,7 +223,7 @@ class QueryExecutor(Handle):
         self, fields: Any, filter: Mapping[str, Any]
     ) -> Callable[[Document], Document] | None:
         """Compile `fields` for this collection's documents, or return None to keep all fields."""
-        project = projection_of(self._plain(fields), filter, self._native_types)
+        project = projection_of(self._plain(fields), filter)
         return None if project is None else lambda document: self._project(document, project)
 
     def _project(self, document: Document, project: Project) -> Document:

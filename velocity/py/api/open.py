@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import TYPE_CHECKING, Any, Unpack
 
 from velocity.py.api.database import VelocityDB
 from velocity.py.config.settings import (
@@ -14,6 +14,7 @@ from velocity.py.config.settings import (
     HISTORY_AGE,
     HISTORY_SIZE,
     Config,
+    Retired,
 )
 from velocity.py.records.enums import Consistency, ModeName, StorageMode
 
@@ -47,10 +48,9 @@ def open(
     access: Sequence[Grant | Mapping[str, Any]] | None = None,
     query_timeout: float | None = None,
     query_memory: int | str | None = None,
-    native_types: bool = False,
     history_size: int | str = HISTORY_SIZE,
     history_age: float = HISTORY_AGE,
-    **unknown: NoReturn,
+    **retired: Unpack[Retired],
 ) -> VelocityDB:
     """Open or create a database. Without `data_dir`, it is kept in memory.
 
@@ -82,10 +82,9 @@ def open(
         access: The roles of the clients of a server or a node. None allows them everything.
         query_timeout: The default time limit of the queries of a server's clients, in seconds.
         query_memory: The memory for each sort, group table or result of a client's query.
-        native_types: New collections store `Decimal`, `date` and naive `datetime` values as such.
         history_size: The newest log that is retained for change streams, in bytes or as `"1GiB"`.
         history_age: Seconds for which that history is retained.
-        **unknown: Not accepted. Any other keyword raises `ConfigError`.
+        **retired: Options of earlier releases, which have no effect.
 
     Returns:
         The database, as from `VelocityDB(Config(...))`. Close it, or use it in a `with` block.
@@ -104,5 +103,5 @@ def open(
         1
     """
     settings = dict(locals())  # the parameters
-    del settings["unknown"]
-    return VelocityDB(Config(**settings, **unknown))
+    del settings["retired"]
+    return VelocityDB(Config(**settings, **retired))

@@ -178,8 +178,7 @@ class FastPathCalls(FastPathClient):
 
     def _new_names(self) -> RemoteNames:
         collection = self._collection
-        known = collection.name, collection._number, self.backend.default
-        return RemoteNames(*known, native_types=collection._native_types)
+        return RemoteNames(collection.name, collection._number, self.backend.default)
 
 
 def _lookup(name: str) -> bytes:

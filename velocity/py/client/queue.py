@@ -32,9 +32,7 @@ class RemoteJobStore(JobStore):
         super().__init__(jobs)
         self._backend, self._pool = backend, backend.pool
         self._encode = {
-            verb: call_encoder(
-                call_fields(verb, jobs), backend.default, MESSAGE_MAX, jobs._native_types
-            )
+            verb: call_encoder(call_fields(verb, jobs), backend.default, MESSAGE_MAX)
             for verb in VERBS
         }
         # A probe is a handshake, which a server that holds the GIL would fail.

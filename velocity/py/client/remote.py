@@ -38,8 +38,6 @@ from velocity.py.config.tls import endpoint_of
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.results import Health, Stats, known_fields
 from velocity.py.rpc.backend import RpcBackend, RpcCollection, named_ops
-from velocity.py.rpc.mixed_calls import MIXED, converted, is_mixed, needs_conversion
-from velocity.py.rpc.non_native_operations import non_native_field
 from velocity.py.rpc.requests import with_lists
 from velocity.py.rpc.snapshot_backend import token_of
 from velocity.py.wire.addresses import Address, address_of
@@ -106,9 +104,6 @@ class RemoteBackend(RpcBackend):
         session: DedicatedConnection | None = None,
     ) -> Any:
         """`session` holds the connection of a watch, backup, cursor or snapshot."""
-        if method.name in MIXED and is_mixed(method, args, kwargs):
-            if needs_conversion(self, method, args, kwargs):
-                args, kwargs = converted(self, method, collection, args, kwargs)
         has_deadline = method.bounded and remaining() is not None
         if has_deadline or method.name == "transact":  # the arguments are read more than once
             args, kwargs = with_lists(args, kwargs)
@@ -165,19 +160,11 @@ class RemoteBackend(RpcBackend):
             if token := token_of(collection):
                 call["snapshot"] = token
         if self.default is not None:
-            if method.takes_operations:
-                call |= non_native_field(args, kwargs)
             args, kwargs = shielded_call(args, kwargs)
         if kwargs:
             call["kwargs"] = dict(kwargs)
         call["args"] = list(args)  # last, since a value that is nested too deep ends the message
-        if method.name in MIXED and is_mixed(method, args, kwargs):
-            native_types = True
-        else:
-            native_types = (
-                "native_types" in kwargs if collection is None else collection._native_types
-            )
-        return encoded(call, self.default, limit, native_types)
+        return encoded(call, self.default, limit)
 
     def conversation(self) -> RemoteConversation:
         return RemoteConversation(self, self.pool)

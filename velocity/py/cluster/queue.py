@@ -148,7 +148,7 @@ class ReplicatedJobStore(RuledJobStore):
     # --- proposing ---
 
     def _are_valid(self, jobs: Sequence[Sequence[Any]]) -> bool:
-        validator = self._proposer.validators[self.jobs._native_types]
+        validator = self._proposer.validator
         return validator.accepts("commit", [_puts(None, jobs)], NO_KEYWORDS)
 
     def _storable(self, jobs: Sequence[Sequence[Any]]) -> list[list[Any]]:

@@ -38,7 +38,6 @@ from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.staleness import Stale, stale
 from velocity.py.rpc.backend import RpcBackend, RpcCollection, named_ops
 from velocity.py.rpc.dispatch import WireCall, execute
-from velocity.py.rpc.mixed_calls import MIXED, converted, needs_conversion
 from velocity.py.rpc.requests import WRITES, method_arguments, with_lists
 from velocity.py.rpc.session import HANDLERS, Session, handle_of
 
@@ -85,7 +84,7 @@ class LogWrites:
         """Whether a call may be proposed as it is, without any wait besides that for its entry."""
         backend, name = self._backend, self._collection.name
         args, kwargs = arguments_of(message)
-        if not backend.writer.is_ready(method, args, kwargs, self._collection._native_types):
+        if not backend.writer.is_ready(method, args, kwargs):
             return False
         if self._proposer.needs_extra_acks(name):
             return False
@@ -296,8 +295,6 @@ class ReplicatedBackend(RpcBackend):
             return collection._clear(*args, **kwargs)
         if remaining() is not None:
             args, kwargs = with_lists(args, kwargs)
-        if method.name in MIXED and needs_conversion(self, method, args, kwargs):
-            args, kwargs = converted(self, method, collection, args, kwargs)
         try:
             if method.commits and has_jobs(args[0]):
                 return commit_jobs(self.writer, method, args[0])

@@ -11,7 +11,7 @@ import os
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from enum import Enum
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import TYPE_CHECKING, Any, Literal, TypedDict, Unpack
 
 from velocity._core.errors import ConfigError
 from velocity._core.foreign import plain
@@ -140,6 +140,23 @@ def _history_size(value: object) -> int:
 def _query_timeout(value: object) -> float | None:
     allowed = "a positive number of seconds, or None"
     return None if value is None else _number("query_timeout", value, math.inf, allowed)
+
+
+class Retired(TypedDict, total=False):
+    """The options that earlier manuals taught, and that have no effect."""
+
+    native_types: Literal[True] | None
+
+
+def check_retired(options: Mapping[str, Any], call: str) -> None:
+    for name, value in options.items():
+        if name not in Retired.__optional_keys__:
+            raise TypeError(f"{call}() got an unexpected keyword argument {name!r}")
+        if value is not None and not flag_setting(name, value):
+            raise ConfigError(
+                "new collections and queues always store decimals, dates and naive datetimes",
+                remedy=f"Remove {name}=False",
+            )
 
 
 def flag_setting(name: str, value: object) -> bool:
@@ -280,13 +297,10 @@ class Config:
         query_memory: Memory that each sort, group table or result of a client's query may use on
             a server, in bytes or as a size string. Default: `None`, half of the machine's memory
             but at least 4 GiB, or less in a container.
-        native_types: Give the collections and queues that this handle creates native `Decimal`,
-            `date` and naive `datetime` values, unless the call specifies otherwise. It does not
-            apply to a server's clients. Default: `False`.
         history_size: How much of the newest log is retained for change streams to resume in, in
             bytes or as a size string. Default: 32 MiB.
         history_age: Seconds for which that history is retained. Default: 86,400.
-        **unknown: Any other keyword raises `ConfigError`.
+        **retired: Options of earlier releases, which have no effect.
 
     Raises:
         ConfigError: A setting is unknown or invalid, or conflicts with another.
@@ -315,7 +329,6 @@ class Config:
     access: tuple[Grant, ...] | None
     query_timeout: float | None
     query_memory: int | None
-    native_types: bool
     history_size: int = HISTORY_SIZE  # the pickles of older releases lack these two
     history_age: float = HISTORY_AGE
 
@@ -345,15 +358,15 @@ class Config:
         access: Sequence[Grant | Mapping[str, Any]] | None = None,
         query_timeout: float | None = None,
         query_memory: int | str | None = None,
-        native_types: bool = False,
         history_size: int | str = HISTORY_SIZE,
         history_age: float = HISTORY_AGE,
-        **unknown: NoReturn,
+        **retired: Unpack[Retired],
     ) -> None:
-        if unknown:
-            name = next(iter(unknown))
+        if unknown := [name for name in retired if name not in Retired.__optional_keys__]:
+            name = unknown[0]
             known = list(Config.__annotations__)
             raise unknown_name_error(ConfigError, f"unknown setting {name!r:.80}", name, known)
+        check_retired(retired, "Config")
         if default is not None and not callable(default):
             reject("default", default, "a callable or None")
         directory = _directory(data_dir)
@@ -406,7 +419,6 @@ class Config:
             "access": _access(access),
             "query_timeout": _query_timeout(query_timeout),
             "query_memory": _memory_limit("query_memory", query_memory),
-            "native_types": flag_setting("native_types", native_types),
             "history_size": _history_size(history_size),
             "history_age": seconds_setting("history_age", history_age),
         }

@@ -211,7 +211,7 @@ class EmbeddedBackend(Backend):
     def create_native_collection(
         self, name: str, schema: Schema | None, level: Consistency | None, shard: bool
     ) -> bool:
-        return self.create_collection(name, schema, level, native_types=True, shard=shard)
+        return self.create_collection(name, schema, level, True, shard)
 
     def is_unsharded(self, collection: Collection) -> bool:
         return SHARD in read_metadata(direct(collection))
@@ -346,7 +346,7 @@ class EmbeddedBackend(Backend):
         make: MakeEvent,
     ) -> Any:
         """Return the reader of a Watch."""
-        if since and collection._native_types:
+        if since and not collection._is_legacy:
             from velocity.py.embedded.history_start import check_resumable
 
             check_resumable(

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Any
 from velocity._core.document import Document
 from velocity._core.engine import DeclinedError, Evaluator
 from velocity.py.api.reads.aggregation import PipelineInput
-from velocity.py.language.aggregate.equality_join import are_operands
 from velocity.py.language.id_field import ID
 from velocity.py.language.native.stages import NativeStages
 from velocity.py.values.sorting import in_order
@@ -85,7 +84,7 @@ class JoinTables:
             has_containers = not _CONTAINERS.isdisjoint(map(type, values))
             if has_containers or (is_costly and not self._is_too_large):
                 break
-            if database.has_native and not are_operands(database, name, values):
+            if not database.are_operands(name, values):
                 break
             filter = {path: {"$in": values}}
             found: list[Document] | None = None

@@ -8,11 +8,8 @@ dictionary, and a document body (docs/internals/formats.md), so it can hold any 
 A missing key means that there is no schema or index. Unknown keys are preserved. A collection that
 belongs on one shard has `"shard": False`.
 
-Version 2 differs only in `"queue_rules": True`. Release 0.2.0 rejects it, because it would ignore
-the rules of that queue.
-
-Version 3 has `"native_types": True`, and may also have queue rules. The engine reads this version
-to tell that the collection has native types.
+Version 3 has the flag NATIVE_TYPES. The engine reads only the version, to tell that. The others are
+those of legacy collections, and version 2 differs from 1 only in `"queue_rules": True`.
 """
 
 from collections.abc import Callable
@@ -32,11 +29,11 @@ Metadata = dict[str, Any]
 _metadata_lock = native_lock()  # held for each read-modify-write
 
 
-def pack(metadata: Metadata, version: int = FORMAT, native_types: bool = True) -> bytes:
+def pack(metadata: Metadata, version: int = FORMAT) -> bytes:
     """Encode metadata. Empty metadata has no bytes."""
     if not metadata:
         return b""
-    codec = Codec(native_types)
+    codec = Codec()
     body = codec.encode(metadata)
     names = codec.export_names()
     return bytes([version]) + len(names).to_bytes(4, "little") + names + body
@@ -46,17 +43,17 @@ def pack_definition(metadata: Metadata) -> bytes:
     """Encode the metadata of a collection, in the oldest version that can hold it."""
     if metadata.get(NATIVE_TYPES):
         return pack(metadata, FORMAT_WITH_TYPES)
-    return pack(metadata, FORMAT_WITH_RULES if QUEUE_RULES in metadata else FORMAT, False)
+    return pack(metadata, FORMAT_WITH_RULES if QUEUE_RULES in metadata else FORMAT)
 
 
-def empty_definition(native_types: bool) -> bytes:
+def empty_definition(is_legacy: bool = False) -> bytes:
     """Return the encoded metadata of a collection without a schema and indexes."""
-    return pack_definition({NATIVE_TYPES: True}) if native_types else b""
+    return b"" if is_legacy else pack_definition({NATIVE_TYPES: True})
 
 
-def has_native_types(data: bytes) -> bool:
-    """Whether this is the encoded metadata of a collection with native types."""
-    return bool(data) and data[0] == FORMAT_WITH_TYPES
+def is_legacy(data: bytes) -> bool:
+    """Whether this is the encoded metadata of a collection without native types."""
+    return not data or data[0] != FORMAT_WITH_TYPES
 
 
 def unpack(data: bytes) -> Metadata:

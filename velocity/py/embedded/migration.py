@@ -130,7 +130,7 @@ class Migration:
                 f"cannot migrate collection {self._collection.name!r}, because the cache has no "
                 "space for its copy",
                 effect="Nothing was changed",
-                remedy="Delete documents first, or create it again with native_types=True",
+                remedy="Delete documents first, or create it again",
             )
 
     def swap(self, copy: CollectionBase | None, sequence: int) -> None:

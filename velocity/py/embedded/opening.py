@@ -56,7 +56,7 @@ LOCK_RETRY_INTERVAL = 0.05  # seconds between two attempts to open a locked dire
 # Settings that may differ between the handles of one engine.
 PER_HANDLE = {
     "data_dir", "create", "default", "lock_timeout", "read_only", "slow_query", "timeout",
-    "tracing", "native_types",
+    "tracing",
 }  # fmt: skip
 
 

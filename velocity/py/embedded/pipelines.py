@@ -237,10 +237,7 @@ def scan_groups(
     filter or the stages need Python.
     """
     if "$expr" in filter:  # as a stage, it runs in batches and can use cached columns
-        match = Match(
-            Context(Compiler("", native_types=collection._native_types), None),
-            {"$expr": filter["$expr"]},
-        )
+        match = Match(Context(Compiler(""), None), {"$expr": filter["$expr"]})
         extended = compile_group([match, *native.stages], now, {})
         if extended is None:
             return None

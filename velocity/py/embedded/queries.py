@@ -19,7 +19,7 @@ from velocity._core.errors import MemoryLimitError, NotFoundError, VelocityError
 from velocity._core.filter import Filter
 from velocity._core.limits import Limits
 from velocity.py.embedded.indexes import ready_indexes
-from velocity.py.language.arguments import Sort, any_ties, checked_filter, ending_with_id, sort_of
+from velocity.py.language.arguments import Sort, any_ties, ending_with_id, sort_of
 from velocity.py.language.id_field import names_id
 from velocity.py.language.projections import selection_of
 from velocity.py.monitoring.call_stats import report_slow_query
@@ -279,10 +279,7 @@ class EmbeddedQueries(QueryBase):
         """Return the plan of a query without running it. A plan without a limit is cached."""
         from velocity.py.language.conditions import conditions_of
 
-        filter, order = (
-            checked_filter(filter, self._engine.default, self._native_types),
-            sort_of(sort),
-        )
+        filter, order = self._plain_filter(filter), sort_of(sort)
         self._filter(filter)  # raises QueryError: the planner requires a valid filter
 
         def choose(planner: Planner) -> Plan:
@@ -352,7 +349,7 @@ def _usable_indexes(collection: EmbeddedQueries) -> list[UsableIndex]:
     from velocity.py.language.conditions import conditions_of
 
     return [UsableIndex(IdIndex(collection))] + [
-        UsableIndex(index, conditions_of(where) if where else None, collection._native_types)
+        UsableIndex(index, conditions_of(where) if where else None)
         for index, where in ready_indexes(collection)
     ]
 

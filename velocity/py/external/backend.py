@@ -286,9 +286,6 @@ class StorageBackend(Storage, Backend):
             schema: Its schema, or `None`.
             level: Its consistency level, or `None` for the default.
             shard: False is recorded in the collection's definition.
-
-        Raises:
-            ConfigError: The backend lacks the capability `native_types`.
         """
         return self.add_entry(name, *self._new_entry(name, schema, level, True, shard))
 

@@ -19,7 +19,7 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.writes.attempts import Attempts
 from velocity.py.api.writes.outcomes import add_progress, preparing
 from velocity.py.embedded import evolve
-from velocity.py.embedded.metadata import NATIVE_TYPES, Metadata, read_metadata, unpack
+from velocity.py.embedded.metadata import Metadata, read_metadata, unpack
 from velocity.py.external.leases import LeaseLost, State
 from velocity.py.external.pending import FILLING, metadata_of, packed_definition
 from velocity.py.external.rejections import Waiter, sharing_rejection
@@ -38,8 +38,6 @@ def check_supported(backend: StorageBackend, metadata: Metadata) -> None:
     unique = any(index["unique"] for index in metadata.get("indexes", ()))
     if unique and not backend.capabilities.unique_indexes:
         raise unsupported("unique indexes")
-    if metadata.get(NATIVE_TYPES) and not backend.capabilities.native_types:
-        raise unsupported("native_types")
 
 
 def run_job(

@@ -13,7 +13,7 @@ from velocity._core.errors import ConflictError
 from velocity.py.api.backend import Op
 from velocity.py.api.handles import CollectionHandle
 from velocity.py.embedded.evolve import stored_schema
-from velocity.py.embedded.metadata import has_native_types
+from velocity.py.embedded.metadata import is_legacy
 from velocity.py.external import reads, writes
 from velocity.py.external.pending import is_entry_of, metadata_of, migrations_of
 from velocity.py.external.primitives import CatalogEntry
@@ -43,8 +43,8 @@ class StorageCollection(CollectionHandle):
     _observes_expiry = False  # purging leaves the change count as it is
 
     def __init__(self, backend: StorageBackend, entry: CatalogEntry) -> None:
-        native_types = has_native_types(entry.metadata)
-        super().__init__(backend, entry.name, entry.number, entry.level, native_types)
+        has_types = not is_legacy(entry.metadata)
+        super().__init__(backend, entry.name, entry.number, entry.level, has_types)
         self._entry, self._migrations = entry, migrations_of(entry)
         self._claiming = released_on_fork(threading.RLock())
 

@@ -21,7 +21,7 @@ from velocity.py.embedded import evolve, indexes
 from velocity.py.embedded.metadata import (
     Metadata,
     empty_definition,
-    has_native_types,
+    is_legacy,
     pack,
     pack_definition,
     unpack,
@@ -41,7 +41,7 @@ def metadata_of(entry: CatalogEntry) -> Metadata:
 
 
 def migrations_of(entry: CatalogEntry) -> int:
-    count: int = metadata_of(entry).get(MIGRATIONS, 0) if has_native_types(entry.metadata) else 0
+    count: int = 0 if is_legacy(entry.metadata) else metadata_of(entry).get(MIGRATIONS, 0)
     return count
 
 
@@ -96,7 +96,7 @@ def violation(name: str, definition: bytes, records: Sequence[Record]) -> str | 
     metadata = unpack(definition)
     with Stage() as stage:
         lasting = (each._replace(expires=0) for each in records)
-        collection = stage.collection(name, empty_definition(has_native_types(definition)), lasting)
+        collection = stage.collection(name, empty_definition(), lasting)
         try:
             for index in metadata.get("indexes", ()):
                 indexes.create(collection, indexes.definition_of(index))

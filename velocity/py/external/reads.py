@@ -145,7 +145,7 @@ def matching(
 ) -> tuple[Iterable[Record], bool]:
     """Return the live matches, and whether they are in the order of their ids, or its reverse."""
     backend.check_open()
-    matches = Filter(filter, collection._native_types).matches
+    matches = Filter(filter).matches
     plan = plan_by_id(filter) if names_id(filter) else None
     records, ordered = _candidates(backend, collection, filter, plan, reverse)
     now = time.time_ns()

@@ -70,7 +70,7 @@ def _read_again(
     filter: Mapping[str, Any],
     entries: list[tuple[Any, ...]],
 ) -> Iterator[Record]:
-    matches, with_id = Filter(filter, collection._native_types).matches, names_id(filter)
+    matches, with_id = Filter(filter).matches, names_id(filter)
     for at in range(0, len(entries), AT_ONCE):
         backend.check_open()
         stamps = {id: stamp for _, _, id, stamp in entries[at : at + AT_ONCE]}

@@ -92,7 +92,7 @@ def _checked(backend: StorageBackend, stage: Stage, ops: Iterable[Op]) -> list[O
         if collection._backend is not backend:
             raise SchemaError(f"collection {name!r} belongs to another database")
         if name not in staged:
-            staged[name] = stage.collection(name, empty_definition(collection._native_types))
+            staged[name] = stage.collection(name, empty_definition(collection._is_legacy))
         if fields is not None:
             fields = validated_fields(staged[name], id, fields, False)
         validate_ops(stage.engine, (kind, staged[name], id, fields, ttl, expected))

@@ -25,25 +25,19 @@ def has_operators(value: Any) -> bool:
     return any(isinstance(name, str) and name.startswith("$") for name in value)
 
 
-def checked_filter(
-    filter: Any, default: Default | None, native_types: bool = False
-) -> Mapping[str, Any]:
+def checked_filter(filter: Any, default: Default | None) -> Mapping[str, Any]:
     """Return the filter as a mapping, with foreign values converted. None is the empty filter."""
     if filter is None:
         return {}
     if not isinstance(filter, Mapping):
         raise QueryError(f"filter must be a dict, got {type(filter).__name__}")
-    converted: Mapping[str, Any] = plain(filter, default, native_types)
+    converted: Mapping[str, Any] = plain(filter, default)
     return converted
 
 
-def checked_update(
-    update: Any, default: Default | None, native_types: bool = False
-) -> Mapping[str, Any]:
+def checked_update(update: Any, default: Default | None) -> Mapping[str, Any]:
     """Return the update as a mapping, using a Document's current `fields`. Raises QueryError."""
-    converted = plain(
-        update.fields if isinstance(update, Document) else update, default, native_types
-    )
+    converted = plain(update.fields if isinstance(update, Document) else update, default)
     if not isinstance(converted, Mapping):
         raise QueryError(f"update must be a dict, got {type(update).__name__}")
     return converted

@@ -23,20 +23,19 @@ else:
 Condition = Callable[[dict[str, Any]], bool]
 
 
-def _expr(spec: Any, native_types: bool) -> Condition:
+def _expr(spec: Any) -> Condition:
     """Compile an expression. A callable has already been compiled by a pipeline."""
-    condition: Condition = spec if callable(spec) else expr_conditions.Condition(spec, native_types)
+    condition: Condition = spec if callable(spec) else expr_conditions.Condition(spec)
     return condition
 
 
 class _Schema:
     """The condition of a $jsonSchema."""
 
-    def __init__(self, spec: Any, native_types: bool) -> None:
-        from velocity.py.language.json_schema import compile_schema, without_native  # rarely used
+    def __init__(self, spec: Any) -> None:
+        from velocity.py.language.json_schema import compile_schema  # rarely used
 
         try:
-            spec = spec if native_types else without_native(spec)
             self._spec, self._check = spec, compile_schema(spec)
         except RecursionError:
             raise QueryError("the schema is nested too deeply") from None
@@ -51,13 +50,13 @@ class _Schema:
         return tests_of(self._spec)
 
 
-def _sample_rate(spec: Any, _native_types: bool) -> Condition:
+def _sample_rate(spec: Any) -> Condition:
     if not is_number(spec) or not 0 <= spec <= 1:
         raise QueryError(f"expected a number from 0 to 1, got {spec!r:.80}")
     return lambda _fields: random_fraction() < spec
 
 
-COMPILERS: dict[str, Callable[[Any, bool], Condition]] = {
+COMPILERS: dict[str, Callable[[Any], Condition]] = {
     "$expr": _expr,
     "$jsonSchema": _Schema,
     "$sampleRate": _sample_rate,

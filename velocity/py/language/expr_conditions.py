@@ -20,12 +20,12 @@ def _as_pipeline(spec: Any) -> list[dict[str, Any]]:
 class _Program:
     """The core's program for a shape. Only the call that has taken it from the cache may use it."""
 
-    def __init__(self, spec: Any, has_shape: bool, now: datetime, native_types: bool) -> None:
+    def __init__(self, spec: Any, has_shape: bool, now: datetime) -> None:
         from velocity.py.language.native.expressions import condition_program  # often unused
 
         self._parameters: list[Parameter] = []
         if has_shape:
-            [stage], self._parameters = template_of(_as_pipeline(spec), native_types)
+            [stage], self._parameters = template_of(_as_pipeline(spec))
             spec = stage["$set"][""]
         self._code = condition_program(spec, now)
 
@@ -41,18 +41,17 @@ _idle: TemplateCache[_Program] = TemplateCache()
 class Condition:
     """Whether an expression is true for a document. Raises QueryError if it is invalid."""
 
-    __slots__ = ("_expression", "_native_types", "_now", "_shape", "_spec", "_values")
+    __slots__ = ("_expression", "_now", "_shape", "_spec", "_values")
 
-    def __init__(self, spec: Any, native_types: bool) -> None:
-        self._native_types = native_types
+    def __init__(self, spec: Any) -> None:
         self._values: list[Any] = []
-        self._shape = shape = pipeline_shape(_as_pipeline(spec), self._values, None, native_types)
+        self._shape = shape = pipeline_shape(_as_pipeline(spec), self._values)
         self._spec, self._now = spec if shape is None else unshared(copied, spec), clock.now()
         self._expression = None if shape in _valid else self._compile()
 
     def _compile(self) -> Expression:
         try:
-            expression = Compiler("", (), self._now, self._native_types).expression(self._spec)
+            expression = Compiler("", (), self._now).expression(self._spec)
         except RecursionError:
             raise QueryError("the expression is nested too deeply") from None
         if self._shape is not None:
@@ -69,11 +68,11 @@ class Condition:
     def code(self) -> bytes | None:
         """Return its program for the core, if there is one."""
         if (shape := self._shape) is None:
-            return _Program(self._spec, False, self._now, self._native_types).code([], self._now)
+            return _Program(self._spec, False, self._now).code([], self._now)
         try:
             program = _idle[shape].pop()
         except LookupError:
-            program = _Program(self._spec, True, self._now, self._native_types)
+            program = _Program(self._spec, True, self._now)
         code = program.code(self._values, self._now)
         _idle.put_back(shape, program)
         return code

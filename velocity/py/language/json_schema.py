@@ -18,7 +18,6 @@ from velocity.py.language.expressions.values import kind_of
 from velocity.py.language.unknown_names import unknown_name
 from velocity.py.values.decimals import EXACT, is_storable, to_decimal
 from velocity.py.values.equality import values_equal
-from velocity.py.values.native import is_naive
 from velocity.py.values.ordering import is_number, order_key
 
 Check = Callable[[Any], bool]
@@ -56,21 +55,6 @@ def compile_schema(spec: Any) -> Check:
         except QueryError as error:
             raise QueryError.from_error(error, f"{name}: ") from None
     return lambda value: all(check(value) for check in checks)
-
-
-def without_native(spec: Any) -> Any:
-    """Adapt a schema to a collection without native types. There, their values are like those of
-    any unsupported type: they are not numbers, and equal nothing.
-    """
-    if type(spec) is str:
-        return spec
-    if isinstance(spec, (list, tuple)):
-        return list(map(without_native, spec))
-    if isinstance(spec, Mapping):
-        return {name: without_native(each) for name, each in spec.items()}
-    if isinstance(spec, Decimal) or is_naive(spec):
-        return type(type(spec).__name__, (), {})()
-    return spec
 
 
 def _names(argument: Any, known: Any) -> set[str]:

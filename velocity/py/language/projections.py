@@ -23,9 +23,7 @@ class Selection(NamedTuple):
     tree: dict[str, Any]
 
 
-def projection_of(
-    fields: Any, filter: Mapping[str, Any], native_types: bool = False
-) -> Project | None:
+def projection_of(fields: Any, filter: Mapping[str, Any]) -> Project | None:
     """Compile `fields` to a projection function, or return None to keep all fields.
 
     `fields` is a list of paths to include, a list of paths prefixed with "-" to exclude, or a
@@ -34,7 +32,7 @@ def projection_of(
     if fields is None:
         return None
     if isinstance(fields, Mapping):
-        return _projected(fields, filter, native_types) if fields else None
+        return _projected(fields, filter) if fields else None
     if isinstance(fields, str) or not isinstance(fields, (list, tuple, set, frozenset)):
         kind = type(fields).__name__
         raise QueryError(f"fields must be a list of paths or a projection dict, got {kind}")
@@ -49,12 +47,12 @@ def projection_of(
             )
         paths.append(path)
     if any(path.endswith(".$") for path in paths):
-        return _projected(dict.fromkeys(paths, 1), filter, native_types)
+        return _projected(dict.fromkeys(paths, 1), filter)
     excluded = [path[1:] for path in paths if path.startswith("-")]
     if excluded:
         if len(excluded) < len(paths):
             raise QueryError("fields cannot mix included paths and excluded ('-') paths")
-        return _projected(dict.fromkeys(excluded, 0), filter, native_types)
+        return _projected(dict.fromkeys(excluded, 0), filter)
     return _kept([path.split(".") for path in paths])
 
 
@@ -122,9 +120,7 @@ def part_of(document: Document, project: Project | None) -> Document:
     return part._as_revision(document._revision_stamp)
 
 
-def returned_part(
-    fields: Any, native_types: bool = False
-) -> Callable[[Document | None], Document | None]:
+def returned_part(fields: Any) -> Callable[[Document | None], Document | None]:
     """Compile the projection of the document that a write returns.
 
     Projections that can fail on a document are rejected, because they would fail after the write.
@@ -134,7 +130,7 @@ def returned_part(
             "in a write, fields accepts only paths, $slice and $elemMatch. Use find() for "
             "expressions and the positional $"
         )
-    project = projection_of(fields, {}, native_types)
+    project = projection_of(fields, {})
     return lambda document: None if document is None else part_of(document, project)
 
 
@@ -153,14 +149,12 @@ def _only_selects(fields: Any) -> bool:
     )
 
 
-def _projected(spec: Mapping[str, Any], filter: Mapping[str, Any], native_types: bool) -> Project:
+def _projected(spec: Mapping[str, Any], filter: Mapping[str, Any]) -> Project:
     from velocity.py.language.aggregate.projection import compile_project  # deferred import
     from velocity.py.language.aggregate.registry import FIND, Context
     from velocity.py.language.expressions.compiler import Compiler
 
-    context = Context(
-        Compiler("fields", native_types=native_types), None, within=FIND, found_by=filter
-    )
+    context = Context(Compiler("fields"), None, within=FIND, found_by=filter)
     try:
         project = compile_project(context, spec)
     except RecursionError:

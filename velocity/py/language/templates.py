@@ -33,11 +33,11 @@ class TemplateCache[T](dict[bytes, list[T]]):
             copies.append(compiled)
 
 
-def template_of(pipeline: Any, native_types: bool = False) -> tuple[Any, list[Parameter]]:
+def template_of(pipeline: Any) -> tuple[Any, list[Parameter]]:
     """Return a copy of a pipeline with a Parameter for each of its parameters, and those."""
     template, parameters = copied(pipeline), []
     places: list[tuple[Any, Any]] = []
-    pipeline_shape(template, [], places, native_types)
+    pipeline_shape(template, [], places)
     for container, key in places:
         container[key] = parameter = Parameter(container[key])
         parameters.append(parameter)

@@ -40,13 +40,13 @@ class _Merge:
 class _Pipeline:
     new_id = None
 
-    def __init__(self, stages: Any, native_types: bool) -> None:
+    def __init__(self, stages: Any) -> None:
         from velocity.py.language.aggregate.registry import Context, compile_stages, run_stages
         from velocity.py.language.expressions.compiler import Compiler
 
         if not stages:
             raise QueryError("an update pipeline must have at least one stage")
-        context = Context(Compiler("update", native_types=native_types), None, within="an update")
+        context = Context(Compiler("update"), None, within="an update")
         self._run = run_stages
         try:
             self._stages = compile_stages(context, stages)
@@ -68,7 +68,6 @@ def read_update(
     update: Any,
     filter: Mapping[str, Any] | None = None,
     array_filters: Any = None,
-    native_types: bool = False,
 ) -> Change:
     """Parse an update. `filter` selected the documents and resolves `$`. Raises QueryError."""
     from velocity.py.language.operators import Update
@@ -77,11 +76,11 @@ def read_update(
     if isinstance(update, (list, tuple)):
         if array_filters is not None:
             raise QueryError("array_filters cannot be used with an update pipeline")
-        return _Pipeline(update, native_types)
+        return _Pipeline(update)
     if not isinstance(update, Mapping):
         raise QueryError(f"update must be a dict or a pipeline (a list), got {kind_of(update)}")
     if has_operators(update):
-        return Update(update, filter, array_filters, native_types)
+        return Update(update, filter, array_filters)
     if array_filters is not None:
         raise QueryError("array_filters requires an update with operators")
     return _Merge(update)

@@ -30,7 +30,7 @@ class AggregatingCollection(PinningCollection):
             other = database.existing(name)
             return None if other is None else handle_of(other)._source
 
-        environment = Environment(database.has_native, database.now, find)
+        environment = Environment(database.now, find)
         division = Division(self._source, input, stages, environment)
         input.explain = division.explain
         if (pushed := division.run()) is not None:

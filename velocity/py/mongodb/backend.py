@@ -160,7 +160,7 @@ class MongoBackend(StorageBackend):
     def create_native_collection(
         self, name: str, schema: Schema | None, level: Consistency | None, shard: bool
     ) -> bool:
-        entry = self._new_entry(name, schema, level, native_types=True, shard=shard)
+        entry = self._new_entry(name, schema, level, True, shard)
         return self.definitions.create(name, *entry, sharded=shard)
 
     def migrate_types(self, collection: Collection, types: Mapping[str, str]) -> None:

@@ -149,16 +149,7 @@ class MongoCollection(QueryingCollection):
         def direct(writes: SingleWrites) -> CASResult:
             if not isinstance(id, str):
                 raise Unsuitable  # the general path calls this method with a request's arguments
-            default = self._backend.default
-            swap = Swap(
-                expected,
-                value,
-                expected_version,
-                expected_revision,
-                replace,
-                default,
-                self._native_types,
-            )
+            swap = Swap(self, expected, value, expected_version, expected_revision, replace)
             return writes.compare_and_swap(id, swap, replace, ttl)
 
         self._check_level(consistency, True)
@@ -172,7 +163,7 @@ class MongoCollection(QueryingCollection):
         )
 
     def _claim_for(self, fields: Any, *arguments: Any) -> Document | None:
-        returned = Projection.of_fields(fields, {}, self._native_types).top_level()
+        returned = Projection.of_fields(fields, {}).top_level()
         return self._claim(*arguments, returned=returned)
 
     def _claim(
@@ -217,7 +208,7 @@ class MongoCollection(QueryingCollection):
         return self._take_for(None, filter, sort)
 
     def _take_for(self, fields: Any, filter: Mapping[str, Any], sort: Any) -> Document | None:
-        projection = Projection.of_fields(fields, {}, self._native_types)
+        projection = Projection.of_fields(fields, {})
         return self._compete(
             PausingRace("find_one_and_delete", self),
             lambda writes: claims.take(writes, filter, sort_of(sort), projection),

@@ -52,7 +52,7 @@ def migrate_types(backend: MongoBackend, collection: Collection, types: Mapping[
         job.withdraw()
         return _attempt(backend, collection, types, job.lease)
 
-    if types or not backend.current_source(collection).definition.native_types:
+    if types or backend.current_source(collection).definition.is_legacy:
         run_job(backend, collection, "migrate_types", work)
 
 

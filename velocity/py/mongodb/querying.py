@@ -107,7 +107,7 @@ class QueryingCollection(AggregatingCollection):
     ) -> Query:
         query = Query(self._source, filter, order, skip, limit)  # validates the filter
         if fields is not None:
-            query.select(Projection.of_fields(self._plain(fields), filter, self._native_types))
+            query.select(Projection.of_fields(self._plain(fields), filter))
         return query
 
     def _matching(
@@ -172,7 +172,7 @@ class QueryingCollection(AggregatingCollection):
 
         def matches() -> ColumnSource:
             with closing(self._documents(query, None if filter else cursors.BATCH)) as found:
-                return columns.in_memory(self.name, found, self._native_types)
+                return columns.in_memory(self.name, found)
 
         return self._repeatable(matches), None
 

@@ -45,16 +45,3 @@ class BatchOperation:
             isinstance(self.fields, (list, tuple)) or has_operators(self.fields or {})
         )
         return self.kind == "get" or self.filter is not None or changes
-
-
-class NonNativeOperation(BatchOperation):
-    """An operation that may have strings in place of native values.
-
-    It finds its collection by name, so it must fail if that has been migrated in the meantime.
-    """
-
-
-def as_non_native(operation: BatchOperation) -> NonNativeOperation:
-    marked = object.__new__(NonNativeOperation)
-    vars(marked).update(vars(operation))
-    return marked

@@ -30,7 +30,7 @@ from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import IndexDefinition, IndexInfo, signed_fields
 from velocity.py.rpc.requests import UNCHANGED, request_for
 from velocity.py.schema.definition import Schema
-from velocity.py.wire.native_types import is_native_number
+from velocity.py.wire.collection_numbers import is_native_number
 
 
 class WriteCount(threading.local):
@@ -185,7 +185,7 @@ class RpcBackend(Backend):
     def create_native_collection(
         self, name: str, schema: Schema | None, level: Consistency | None, shard: bool
     ) -> bool:
-        return self.create_collection(name, schema, level, native_types=True, shard=shard)
+        return self.create_collection(name, schema, level, True, shard)
 
     def is_unsharded(self, collection: Collection) -> bool:
         return not self.call("shard", collection)
@@ -193,7 +193,7 @@ class RpcBackend(Backend):
     def mark_unsharded(self, collection: Collection) -> None:
         """It sends the whole definition, in case the collection has just been dropped."""
         options = {"consistency": collection.consistency, "if_not_exists": True, "shard": False}
-        if collection.native_types:
+        if not collection._is_legacy:
             options["native_types"] = True
         self.call("create_collection", None, collection.name, collection.schema, **options)
 
@@ -300,11 +300,11 @@ class RpcCollection(CollectionHandle):
     _backend: RpcBackend
     _documents: DocumentCalls
     _known_level: int | None = None  # constant, and read on first use
-    _native_types = False
+    _is_legacy = False
 
     def __init__(self, backend: RpcBackend, name: str, number: int) -> None:
         super().__init__(backend, name, number)
-        self._native_types = is_native_number(number)
+        self._is_legacy = not is_native_number(number)
 
     @property
     def _level(self) -> int:

@@ -14,7 +14,6 @@ from velocity._core.loggers import logger
 from velocity._core.usage import unchecked
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import WIRE_METHODS, Method, Target
-from velocity.py.rpc.non_native_operations import NON_NATIVE, mark_non_native
 from velocity.py.rpc.session import HANDLERS, Session, handle_of
 from velocity.py.rpc.snapshot_backend import RpcSnapshotCollection, check_in_snapshot
 from velocity.py.rpc.snapshots import ServedSnapshot
@@ -57,8 +56,6 @@ def parse(message: dict[str, Any]) -> WireCall:
         )
     if collection is not None:
         collection = parse_collection(collection)
-    if NON_NATIVE in message:
-        mark_non_native(message[NON_NATIVE], args, kwargs)
     if method._has_open_ties:
         convert_sort(received_sort, args, kwargs)
     timeout = kwargs.pop("timeout", None) if method.bounded else None
@@ -125,7 +122,7 @@ def _reply_to(
 def reply_of(result: Any, failed: bool = False) -> tuple[int, bytes]:
     """The kind and the payload of the reply to a CALL. failed: the result is an exception."""
     if failed:
-        return ERROR, encoded(error_data(result), native_types=False)
+        return ERROR, encoded(error_data(result))
     return RESULT, encoded_result(result)
 
 

@@ -85,10 +85,10 @@ def handle_of(db: VelocityDB, name: str, number: int) -> Collection:
 def _config(db: VelocityDB, session: Session, _: bool = True) -> dict[str, Any]:
     """Return the serializable settings. Clients send a third argument, which has no effect.
 
-    The grants are never sent, nor is the default for the collections of the server's own handle.
+    The grants are never sent.
     """
     settings = {each.name: getattr(db.config, each.name) for each in fields(db.config)}
-    del settings["access"], settings["native_types"]
+    del settings["access"]
     if not db.config._has_cache_size:
         settings["cache_size"] = int(db.config.cache_size)  # the default is of a subclass
     if isinstance(cluster := settings["cluster"], ClusterConfig):
@@ -104,9 +104,9 @@ def _collection(db: VelocityDB, session: Session, name: str) -> int:
 
 
 def _create_collection(db: VelocityDB, session: Session, *args: Any, **kwargs: Any) -> int:
-    if db._native_default:  # which is not the client's
-        kwargs.setdefault("native_types", False)
-    return db._handle(db.create_collection(*args, **kwargs).name)._wire_number
+    """Without the flag, the call is for a legacy collection, as a copy or an old log entry is."""
+    create = db.create_collection if kwargs.pop("native_types", False) else db._create_legacy
+    return db._handle(create(*args, **kwargs).name)._wire_number
 
 
 def _migrate_types(collection: Collection, session: Session, types: Any) -> None:

@@ -89,9 +89,9 @@ class Binding[T](BindingBase[T]):
 
     def for_collection(self, collection: Any) -> Binding[T]:
         """Return this binding in the form that a collection stores, with native types or not."""
-        if collection._native_types == self.form.native_types:
+        if collection.native_types == self.form.native_types:
             return self
-        form = form_of(self.form.default, collection._native_types)
+        form = form_of(self.form.default, collection.native_types)
         return _binding(type(self), self.model, self._names, form)
 
     def part(self, collection: str, document: Document) -> T:

@@ -81,7 +81,7 @@ class Field:
 
     def _stored(self, value: Any) -> Any:
         """Return what a write stores for a value. Raises SchemaError."""
-        codec = Codec(native_types=True)
+        codec = Codec()
         check = SchemaCheck(codec, (False, [(self.name, _NUMBERS[self.type], True)]))
         return codec.decode(check.fit(codec.encode({self.name: plain(value)})))[self.name]
 
@@ -282,19 +282,15 @@ class Schema:
             schema.add_field(field_name, **settings)
         return schema
 
-    def _native_field(self) -> Field | None:
-        """Return the first field that needs native types."""
-        return next((it for it in self if it.type in _NATIVE or has_native(it.default)), None)
-
-    def _check_types(self, native_types: bool) -> None:
-        """Raise SchemaError if the schema needs native types, and the collection has none."""
-        if not native_types and (field := self._native_field()):
-            what = f"type {field.type}" if field.type in _NATIVE else "its default"
-            raise SchemaError(
-                f"field {field.name!r}: {what} requires native types",
-                remedy="Create the collection with native_types=True, or convert it with "
-                "migrate_types()",
-            )
+    def _reject_native_fields(self) -> None:
+        """Raise SchemaError if a legacy collection cannot have this schema."""
+        for field in self:
+            if field.type in _NATIVE or has_native(field.default):
+                what = f"type {field.type}" if field.type in _NATIVE else "its default"
+                raise SchemaError(
+                    f"field {field.name!r}: {what} requires native types",
+                    remedy="Convert the collection with migrate_types()",
+                )
 
     def _compiled(self) -> tuple[bool, list[tuple[Any, ...]]]:
         """Return the schema in the form that the core compiles."""

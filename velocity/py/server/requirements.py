@@ -35,9 +35,9 @@ def requirements(call: WireCall, default: Default | None) -> Iterable[Requiremen
         return _DATABASE_RULES.get(method.name, _administration)(call)
     own = _role_for(method), _name_in(call.collection)
     if method.name == "aggregate":
-        return own, *_of_pipeline(plain(_first_argument(call, "pipeline"), default, True))
+        return own, *_of_pipeline(plain(_first_argument(call, "pipeline"), default))
     if method.name == "open_cursor" and "pipeline" in call.kwargs:
-        return own, *_of_pipeline(plain(call.kwargs["pipeline"], default, True))
+        return own, *_of_pipeline(plain(call.kwargs["pipeline"], default))
     return (own,)
 
 
@@ -62,8 +62,6 @@ def _first_argument(call: WireCall, keyword: str) -> Any:
 class _PipelineCollections:
     """Stands in for the database while a pipeline is compiled, and records the names in it."""
 
-    has_native = False  # so all stages accept native operands; the call itself checks them
-
     def __init__(self) -> None:
         self.found: list[Requirement] = []
 
@@ -77,9 +75,7 @@ class _PipelineCollections:
 def _of_pipeline(pipeline: Any) -> list[Requirement]:
     collections = _PipelineCollections()
     try:
-        compile_stages(
-            Context(Compiler("", native_types=True), cast(Database, collections)), pipeline
-        )
+        compile_stages(Context(Compiler(""), cast(Database, collections)), pipeline)
     except RecursionError:
         raise QueryError("the pipeline is nested too deeply") from None
     return collections.found

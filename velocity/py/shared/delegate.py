@@ -35,7 +35,7 @@ EXIT_TIMEOUT = 60.0  # seconds that `stop` waits for the delegate to close the d
 # A terminal or a supervisor signals the entire process group, while others still need the owner.
 BLOCKED = signal.valid_signals() - {signal.SIGBUS, signal.SIGFPE, signal.SIGILL, signal.SIGSEGV}
 # Settings without an effect on the owner's clients.
-NOT_PASSED = "access", "default", "native_types", "tracing"
+NOT_PASSED = "access", "default", "tracing"
 _PROGRAM = (
     "import os, sys; os.closerange(3, min(os.sysconf('SC_OPEN_MAX'), 1 << 16)); "
     "sys.path[:] = sys.argv[3:]; "

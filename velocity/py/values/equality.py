@@ -45,12 +45,11 @@ def copied(value: Any, depth: int = 0) -> Any:
     return value
 
 
-def values_equal(a: Any, b: Any, native_types: bool = True) -> bool:
+def values_equal(a: Any, b: Any) -> bool:
     """Whether two values are equal.
 
     Numbers compare across their types, a bool is not a number, NaN equals NaN, a date equals its
-    naive midnight, a tuple equals a list, and the order of an object's fields is ignored. Without
-    `native_types`, an int or a float in `a` does not equal a decimal.
+    naive midnight, a tuple equals a list, and the order of an object's fields is ignored.
     """
     if type(a) is type(b) and type(a) in _PLAINLY_EQUAL:
         return bool(a == b)
@@ -59,11 +58,11 @@ def values_equal(a: Any, b: Any, native_types: bool = True) -> bool:
     if isinstance(a, (int, float)):
         if isinstance(b, (int, float)):
             return a == b or (a != a and b != b)
-        return bool(native_types and native.is_decimal(b) and b.is_finite() and a == b)
+        return bool(native.is_decimal(b) and b.is_finite() and a == b)
     if isinstance(a, (list, tuple)):
-        return _lists_equal(a, b, native_types)
+        return _lists_equal(a, b)
     if isinstance(a, Mapping):
-        return _objects_equal(a, b, native_types)
+        return _objects_equal(a, b)
     if isinstance(a, date) and isinstance(b, date):
         return _same_instant(native.as_datetime(a), native.as_datetime(b))
     if native.is_decimal(b) and not b.is_finite():
@@ -71,20 +70,20 @@ def values_equal(a: Any, b: Any, native_types: bool = True) -> bool:
     return bool(a == b)
 
 
-def _lists_equal(a: Sequence[Any], b: Any, native_types: bool) -> bool:
+def _lists_equal(a: Sequence[Any], b: Any) -> bool:
     if not isinstance(b, (list, tuple)) or len(a) != len(b):
         return False
     for x, y in zip(a, b):
-        if not values_equal(x, y, native_types):
+        if not values_equal(x, y):
             return False
     return True
 
 
-def _objects_equal(a: Mapping[Any, Any], b: Any, native_types: bool) -> bool:
+def _objects_equal(a: Mapping[Any, Any], b: Any) -> bool:
     if not isinstance(b, Mapping) or len(a) != len(b):
         return False
     for name, value in a.items():
-        if name not in b or not values_equal(value, b[name], native_types):
+        if name not in b or not values_equal(value, b[name]):
             return False
     return True
 
@@ -105,9 +104,9 @@ def is_object(value: Any) -> bool:
     return type(value) is dict or isinstance(value, Mapping)
 
 
-def fields_match(fields: HasFields, expected: Mapping[str, Any], native_types: bool = True) -> bool:
+def fields_match(fields: HasFields, expected: Mapping[str, Any]) -> bool:
     """Whether every field of `expected` is equal in `fields`; a missing field equals None."""
     for name, value in expected.items():
-        if not values_equal(fields.get(name), value, native_types):
+        if not values_equal(fields.get(name), value):
             return False
     return True

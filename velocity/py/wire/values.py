@@ -28,7 +28,7 @@ from velocity._core.foreign import Default, plain
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.enums import Consistency, StorageMode
 from velocity.py.records.index_info import IndexInfo
-from velocity.py.records.operation import BatchOperation, NonNativeOperation
+from velocity.py.records.operation import BatchOperation
 from velocity.py.records.query import Query
 from velocity.py.records.results import (
     CASRequest,
@@ -112,27 +112,19 @@ def decoded_result(payload: bytes) -> Any:
 
 
 def encoded(
-    message: dict[str, Any],
-    default: Default | None = None,
-    size_max: int = MESSAGE_MAX,
-    native_types: bool = True,
+    message: dict[str, Any], default: Default | None = None, size_max: int = MESSAGE_MAX
 ) -> bytes:
-    """Encode a message of at most `size_max` bytes. `default` is as in Config.
-
-    Without `native_types`, decimals, dates and naive times are like any other unsupported value.
-    """
-    return message_encode(message, _mark_with(default, native_types), size_max)
+    """Encode a message of at most `size_max` bytes. `default` is as in Config."""
+    return message_encode(message, _mark_with(default), size_max)
 
 
-def call_encoder(
-    fields: dict[str, Any], default: Default | None, size_max: int, native_types: bool = True
-) -> EncodeCall:
+def call_encoder(fields: dict[str, Any], default: Default | None, size_max: int) -> EncodeCall:
     """Return an encoder for calls that have these fields besides their arguments.
 
     A call that could not be decoded raises when it is encoded. The arguments come last, because
     excessive nesting truncates the rest of a message.
     """
-    encode = CallEncoder(fields, _mark_with(default, native_types), decoded, size_max).encode
+    encode = CallEncoder(fields, _mark_with(default), decoded, size_max).encode
     return encode if default is None else lambda args, kwargs: encode(*shielded_call(args, kwargs))
 
 
@@ -151,19 +143,11 @@ def decoded_down_to(depth: int, payload: bytes) -> dict[str, Any]:
     return message_decode(payload, _unmark, depth)
 
 
-def _mark_with(default: Default | None, native_types: bool) -> Callable[[Any], Any]:
-    if default is None:
-        return _mark if native_types else _mark_without_types
-    return partial(_mark, default=default, native_types=native_types)
+def _mark_with(default: Default | None) -> Callable[[Any], Any]:
+    return _mark if default is None else partial(_mark, default=default)
 
 
-def _mark_without_types(value: Any) -> list[Any] | bytes:
-    return _mark(value, None, False)
-
-
-def _mark(
-    value: Any, default: Default | None = None, native_types: bool = True
-) -> list[Any] | bytes:
+def _mark(value: Any, default: Default | None = None) -> list[Any] | bytes:
     kind = type(value)
     if kind is EncodedValue:
         return value  # type: ignore[no-any-return]
@@ -172,8 +156,6 @@ def _mark(
         return known(value)
     if isinstance(value, Enum) and kind.__name__ in _CHOICES:
         return ["choice", kind.__name__, value.value]
-    if kind is NonNativeOperation:  # see rpc/non_native_operations.py
-        kind = BatchOperation
     if kind in _FIELDS:
         named = {name: getattr(value, name) for name in _FIELDS[kind]}
         if named.get("expected_revision", ...) is None:  # it is sent only if it is used
@@ -181,12 +163,12 @@ def _mark(
         if default is not None:
             _, named = shielded_call((), named)
         return ["record", kind.__name__, named]
-    if native_types and (is_decimal(value) or is_naive(value)):
+    if is_decimal(value) or is_naive(value):
         with suppress(SchemaError):
             return encode_scalar(value)
         if is_decimal(value):  # out of range
             return ["decimal", str(value)]
-    converted = plain(value, default, native_types)
+    converted = plain(value, default)
     if converted is not value:
         return ["value", converted]
     return _mark_unconverted(value)

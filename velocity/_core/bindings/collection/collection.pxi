@@ -196,8 +196,8 @@ cdef class CollectionBase:
         return text_of(self._name)
 
     @property
-    def _native_types(self):
-        return bool(self._number & NUMBER_NATIVE)
+    def _is_legacy(self):
+        return not self._number & NUMBER_NATIVE
 
     @property
     def _level(self):
@@ -971,9 +971,9 @@ cdef class CollectionBase:
         if not (is_ordinary_update(value) and (expected is None or is_ordinary_update(expected))):
             check_swap(self.name, id, expected, value, expected_version, replace, expected_revision)
         if type(value) is not dict:
-            value = as_object("value", value, self._engine.default, self._native_types)
+            value = as_object("value", value, self._engine.default)
         if expected is not None and type(expected) is not dict:
-            expected = as_object("expected", expected, self._engine.default, self._native_types)
+            expected = as_object("expected", expected, self._engine.default)
             if type(expected) is Document:
                 expected = (<Document>expected).to_dict()  # as it was read
         self._begin(&w, id, WRITE_PUT, REQUIRE_NONE)

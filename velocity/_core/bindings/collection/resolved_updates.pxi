@@ -71,7 +71,6 @@ cdef class _OperatorResolver:
     cdef list changes      # (operator, components, argument, whether it computes a new list)
     cdef dict named        # the array filters: by "$[name]", (name, Filter)
     cdef object filter
-    cdef bint native_types
     cdef dict selectors    # for `$`: by the path of a list, its Filters in order of precedence
 
     cdef int read(self, CollectionBase c, dict update, object filter,
@@ -83,10 +82,11 @@ cdef class _OperatorResolver:
         cdef Py_ssize_t i
         cdef bint computes
         self.changes, self.named, self.filter, self.selectors = [], {}, filter, {}
-        self.native_types = names_native_types(c.c.names)
+        if names_is_legacy(c.c.names) and has_native([update, array_filters]):
+            raise EditDeclinedError
         for spec in () if array_filters is None else <list?>array_filters:
             name = identifier_of(spec)
-            self.named[f"$[{name}]"] = name, Filter(spec, self.native_types)
+            self.named[f"$[{name}]"] = name, Filter(spec)
         for operator, given in update.items():
             sample[operator] = paths = {}
             for path, argument in (<dict?>given).items():
@@ -99,7 +99,7 @@ cdef class _OperatorResolver:
                 plain_argument, computes = argument, False
                 if operator == "$pull" and type(argument) is dict:
                     plain_argument, computes = None, True
-                    argument = removal_test(argument, self.native_types)
+                    argument = removal_test(argument)
                 elif operator == "$push" and type(argument) is dict and "$sort" in argument:
                     plain_argument, computes = without_sort(argument), True
                 paths[".".join(concrete)] = plain_argument
@@ -185,7 +185,7 @@ cdef class _OperatorResolver:
             if rest[1:2].isdigit() or (isinstance(condition, Mapping)
                                        and not NOT_SELECTING.isdisjoint(condition)):
                 raise EditDeclinedError
-            found.insert(0, Filter({f"item{rest}": condition}, self.native_types))
+            found.insert(0, Filter({f"item{rest}": condition}))
         self.selectors[path] = found
         return found
 
@@ -197,10 +197,10 @@ cdef int add_once(dict paths, str path, object argument) except -1:
     return 0
 
 
-cdef object removal_test(dict condition, bint native_types):
+cdef object removal_test(dict condition):
     if not dict_has_operators(condition) or not LOGICAL.isdisjoint(condition):
-        return Filter.of_value(condition, native_types).matches_value
-    matches = Filter({"element": condition}, native_types).matches
+        return Filter.of_value(condition).matches_value
+    matches = Filter({"element": condition}).matches
     return lambda element: matches({"element": element})
 
 

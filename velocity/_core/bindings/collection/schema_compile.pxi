@@ -17,8 +17,8 @@ cdef vel_schema *compile_schema(vel_names *names, schema) except NULL:
         raise MemoryError()
     try:
         for name, kind, required, *default in fields:
-            if kind >= SCHEMA_DECIMAL and not names_native_types(names):
-                raise SchemaError(f"the type of field {name!r} requires native_types=True")
+            if kind >= SCHEMA_DECIMAL and names_is_legacy(names):
+                raise SchemaError(f"the type of field {name!r}: {LEGACY_PROBLEM.decode()}")
             encoded = name.encode()
             body.size = 0
             if default:

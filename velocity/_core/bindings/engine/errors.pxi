@@ -122,7 +122,7 @@ cdef int encode_foreign(vel_names *names, const char *collection, object default
     try:
         reraise()
     except SchemaError as error:
-        converted = plain(fields, default, names_native_types(names))
+        converted = plain(fields, default)
         if converted is fields:
             raise_unstorable(collection, id, error)
     if body_try_encode(converted, names, out) < 0:

@@ -30,7 +30,6 @@ cdef extern from "serve/protocol/fast_path.h" nogil:
 
 cdef extern from "value/name_define.h" nogil:
     uint32_t names_count(const vel_names *n)
-    void names_enable_native_types(vel_names *n)
     vel_status names_write(const vel_names *n, uint32_t first, uint32_t count, vel_buffer *out)
     vel_status names_read(vel_names *n, const uint8_t *payload, size_t size)
 
@@ -62,12 +61,11 @@ cdef class _SharedNames:
     cdef vel_names *names
     cdef uint32_t shared
 
-    def __cinit__(self, bint native_types):
+    def __cinit__(self, bint is_legacy=False):
         self.names = names_new()
         if self.names == NULL:
             raise MemoryError()
-        if native_types:
-            names_enable_native_types(self.names)
+        names_set_legacy(self.names, is_legacy)
 
     def __dealloc__(self):
         names_free(self.names)
@@ -81,7 +79,7 @@ cdef class _SharedNames:
 
     cdef _SharedNames copy(self):
         """Return a copy with only the shared names."""
-        cdef _SharedNames other = _SharedNames(names_native_types(self.names))
+        cdef _SharedNames other = _SharedNames(names_is_legacy(self.names))
         cdef vel_buffer names
         memset(&names, 0, sizeof(names))
         if self.shared:
@@ -107,11 +105,10 @@ cdef class RemoteNames:
     cdef uint32_t _name_tag
     cdef _SharedNames _names
 
-    def __init__(self, str name not None, uint32_t number, default=None, *,
-                 bint native_types=False):
+    def __init__(self, str name not None, uint32_t number, default=None):
         self.name, self.number, self.default = name, number, default
         self._name_tag = fast_path_name_tag(name.encode())
-        self._names = _SharedNames(native_types)
+        self._names = _SharedNames(not number & NUMBER_NATIVE)
 
     def get(self, id, default=None):
         return fast_path_call(self, VERB_GET, 0, 0, id, default, None)
@@ -166,13 +163,12 @@ cdef class RemoteNames:
     def compare_and_swap(self, id, expected=None, value=None, expected_version=None, replace=False,
                          ttl=None, *, expected_revision=None):
         cdef FastPathCall call
-        cdef bint native_types = names_native_types(self._names.names)
         if value is None:
             raise SchemaError("compare_and_swap requires value, the fields to write on a match")
         if type(value) is not dict:
-            value = as_object("value", value, self.default, native_types)
+            value = as_object("value", value, self.default)
         if expected is not None and type(expected) is not dict:
-            expected = as_object("expected", expected, self.default, native_types)
+            expected = as_object("expected", expected, self.default)
             if type(expected) is Document:
                 expected = (<Document>expected).to_dict()  # as it was read
         call = FastPathCall.__new__(FastPathCall)

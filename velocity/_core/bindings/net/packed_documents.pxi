@@ -73,7 +73,7 @@ cdef _SharedNames unpack_names(bytes names):
     cdef _SharedNames shared = recent_dictionaries.get(names)
     if shared is not None:
         return shared
-    shared = _SharedNames.__new__(_SharedNames, True)
+    shared = _SharedNames.__new__(_SharedNames)
     if len(names) < 8 or not load_u32(defined) or not shared.learn(defined, len(names)):
         raise ValueError("malformed message: invalid field names")
     if len(names) <= RECENT_DICTIONARY_BYTES:
@@ -111,7 +111,7 @@ def make_documents(records):
     Raises:
         SchemaError: An id is invalid, or a field has a value that documents cannot hold.
     """
-    cdef _SharedNames shared = _SharedNames.__new__(_SharedNames, True)
+    cdef _SharedNames shared = _SharedNames.__new__(_SharedNames)
     cdef vel_record r
     cdef vel_buffer body, record
     cdef Py_ssize_t id_size

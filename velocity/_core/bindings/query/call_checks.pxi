@@ -18,8 +18,7 @@ cdef bint needs_review(object handle, object query) except -1:
             return is_checked()
         query = query[0].get("$match")
     cdef Findings known = handle._findings
-    return not has_plain_operands(query, known) and has_open_operands(query, handle._native_types,
-                                                                      known)
+    return not has_plain_operands(query, known) and has_open_operands(query, known)
 
 
 cpdef bint has_joins(object stages) except -1:

@@ -124,7 +124,7 @@ cdef class TableIndex:
                 value = document.id if name == "_id" else document.get(name)
                 if isinstance(value, list):
                     break
-                key += pykey_bytes(value, descending, True)
+                key += pykey_bytes(value, descending)
             else:
                 return [key + suffix]
         keys = self._keys_of(self, document)
@@ -209,7 +209,7 @@ cdef class DocumentTable(dict):
             return undecided
         key = b""
         for value in filter.values():
-            key += pykey_bytes(value, False, True)
+            key += pykey_bytes(value, False)
         entry = entries.first(key, key + AFTER_KEY)
         return None if entry is None else self.document_of(entry)
 

@@ -141,8 +141,8 @@ cdef class QueryBase(QueryExecutor):
             return None
         if not read_shape(shape, filter, sort, limit, any_ties):
             return None
-        if shape.has_native and not names_native_types(self.c.names):
-            return None  # the general path converts or rejects the value
+        if shape.has_native and names_is_legacy(self.c.names):
+            return None  # the general path rejects the value
         if shape.item_count > INLINE_ENTRIES:
             self._before_waiting()
         candidates = self._shapes.get(query_shape_hash(shape))

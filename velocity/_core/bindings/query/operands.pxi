@@ -19,14 +19,13 @@ cdef dict DATE_ARGUMENTS = {"$dateAdd": "startDate", "$dateSubtract": "startDate
 
 cdef struct operand_search:
     int left            # values that are still examined
-    bint native_types
     bint in_expression  # where a schema converts nothing
     PyObject *converting  # the set of fields that are known to convert strings; NULL if empty
 
 
 def doubtful_operands(handle, filter):
     """Return the path and the kind of such operands, or None. Raises QueryError for an id."""
-    return find_operands(filter, handle._native_types, handle._findings)
+    return find_operands(filter, handle._findings)
 
 
 cdef inline bint has_plain_operands(object filter, Findings known) except -1:
@@ -34,13 +33,13 @@ cdef inline bint has_plain_operands(object filter, Findings known) except -1:
     return not known.converting and type(filter) is dict and dict_has_plain_operands(filter, 1)
 
 
-cdef bint has_open_operands(object filter, bint native_types, Findings known) except -1:
-    found = find_operands(filter, native_types, known)
+cdef bint has_open_operands(object filter, Findings known) except -1:
+    found = find_operands(filter, known)
     return found is not None and not found <= known.passed and is_checked()
 
 
-cdef set find_operands(object filter, bint native_types, Findings known):
-    cdef operand_search s = operand_search(OPERANDS_MAX, native_types, False, NULL)
+cdef set find_operands(object filter, Findings known):
+    cdef operand_search s = operand_search(OPERANDS_MAX, False, NULL)
     if known.converting:
         s.converting = <PyObject *>known.converting
     if not isinstance(filter, dict):
@@ -68,7 +67,7 @@ cdef set add_operands(set found, object path, object value, int depth, operand_s
                                      depth + 1, s)
             elif name in COMPARING:
                 found = add_operands(found, path, item, depth + 1, s)
-            elif name == "$expr" and s.native_types:
+            elif name == "$expr":
                 s.in_expression = True
                 found = add_compared(found, item, depth + 1, s)
                 s.in_expression = False
@@ -87,8 +86,6 @@ cdef str operand_kind(str path, object value, const operand_search *s):
     cdef double scaled
     if isinstance(value, str):
         return "text" if may_be_typed(path, value, s) and is_convertible(path, s) else None
-    if not s.native_types:
-        return None
     if isinstance(value, float):
         scaled = <double>value * EXACT_SCALE
         if -1e18 < scaled < 1e18 and scaled != <double><int64_t>scaled:
@@ -104,7 +101,7 @@ cdef inline bint is_convertible(str path, const operand_search *s) except -1:
 
 cdef inline bint may_be_typed(object path, object value, const operand_search *s) except -1:
     """Whether a field converts a string. Another process may have changed the schema, so also
-    whether the string starts like a date, or could be a decimal in a collection that has any.
+    whether the string starts like a date, or could be a decimal.
     """
     cdef str text = <str>value
     cdef Py_ssize_t i
@@ -115,9 +112,9 @@ cdef inline bint may_be_typed(object path, object value, const operand_search *s
         each = text[i]
         if 0 < i <= YEAR_DIGITS and each in u"-/":
             return True
-        if not (u"0" <= each <= u"9" or (s.native_types and each in u"+-.eE")):
+        if not (u"0" <= each <= u"9" or each in u"+-.eE"):
             return False
-    return s.native_types
+    return True
 
 
 cdef inline bint is_id_field(str name) except -1:
@@ -184,7 +181,6 @@ cdef inline object checked_filter(QueryBase c, object filter, object sort, objec
     """Like `check_paths` and then `checked_query`."""
     if c._findings.may_be_strict:
         check_paths(c, filter, sort, fields, update)
-    if (has_plain_operands(filter, c._findings)
-            or not has_open_operands(filter, names_native_types(c.c.names), c._findings)):
+    if has_plain_operands(filter, c._findings) or not has_open_operands(filter, c._findings):
         return filter
     return c._checked_query(filter, True)

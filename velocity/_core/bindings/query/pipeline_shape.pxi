@@ -45,7 +45,6 @@ cdef class _ShapeReader:
     cdef uint8_t data[SHAPE_BYTES_MAX]
     cdef size_t size, visited
     cdef list values, places
-    cdef bint native_types
 
     cdef bint put(self, char tag, const void *data, size_t size) noexcept:
         cdef uint32_t length = <uint32_t>size
@@ -89,7 +88,7 @@ cdef class _ShapeReader:
         if part == PART_TYPES or part == PART_NOTHING:
             if not (kind is str or kind is int or kind is float or kind is bool or value is None
                     or kind is datetime or kind is bytes or kind is Pattern
-                    or (self.native_types and (kind is date or pydecimal_check_exact(value)))):
+                    or kind is date or pydecimal_check_exact(value)):
                 return False
             return part == PART_NOTHING or self.put(c't', &address, sizeof(address))
         if kind is str:  # the time would be compiled in
@@ -120,8 +119,7 @@ cdef class _ShapeReader:
                 clear_error()
                 return False
         elif not (kind is float or (kind is int and is_int64(value))
-                  or (kind is datetime and value.tzinfo is UTC)
-                  or (self.native_types and is_valid_native(value))):
+                  or (kind is datetime and value.tzinfo is UTC) or is_valid_native(value)):
             return self.value(value, PART_EXPRESSION, depth)
         return self.parameter(container, key, value)
 
@@ -201,15 +199,13 @@ cdef bint is_valid_native(object value) except -1:
     return type(value) is date or (pydecimal_check_exact(value) and pydecimal_read(value, &unused))
 
 
-def pipeline_shape(pipeline, list values not None, list places=None, bint native_types=False):
+def pipeline_shape(pipeline, list values not None, list places=None):
     """Return the shape of a pipeline. Append its parameters to `values`, and the container and the
     key of each to `places`. Return None if it is large or malformed, or has foreign values.
     """
     cdef _ShapeReader reader = _ShapeReader.__new__(_ShapeReader)
     cdef bint first = True
-    reader.values, reader.places, reader.native_types = values, places, native_types
-    if native_types:  # $toDecimal and $sum compile differently
-        reader.mark(c'D')
+    reader.values, reader.places = values, places
     if type(pipeline) is not list and type(pipeline) is not tuple:
         return None
     for stage in pipeline:

@@ -172,7 +172,7 @@ static bool names_valid(const uint8_t *body, const uint8_t *end, const vel_names
 /* Requires: the value has passed body_validate, which bounds the recursion depth. */
 static bool names_valid_in(const uint8_t *p, const uint8_t *end, const vel_names *names) {
     if (vel_likely(*p < TAG_LIST8 || *p > TAG_OBJECT32))
-        return !tag_is_native(*p) || names_native_types(names);
+        return !tag_is_native(*p) || !names_is_legacy(names);
     bool wide = *p == TAG_LIST32 || *p == TAG_OBJECT32;
     const uint8_t *inside = p + (wide ? 5 : 2);
     if (*p == TAG_OBJECT8 || *p == TAG_OBJECT32) return names_valid(inside, end, names, false);

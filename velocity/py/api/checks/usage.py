@@ -62,7 +62,7 @@ def _checked_pipeline(handle: Any, stages: Sequence[Any], may_wait: bool) -> Any
     if has_joins(stages) and (bindings := getattr(handle, "_bindings", None)):
         checks = []
         with advisory():
-            checks = joins.open_checks(bindings, stages, handle._native_types)
+            checks = joins.open_checks(bindings, stages, not handle._is_legacy)
         sampling.sampler_of(handle).review(handle, checks, may_wait)
     if isinstance(given := stages[0].get("$match"), Mapping):
         if (filter := checked_query(handle, given, may_wait)) is not given:

@@ -255,7 +255,7 @@ class CollectionFilteredWrites(CollectionDefinition):
         return batched_writes.write_in_batches(self, name, args, kwargs)
 
     def _returned_part(self, fields: Any) -> Callable[[Document | None], Document | None]:
-        return returned_part(self._plain(fields), self._native_types)
+        return returned_part(self._plain(fields))
 
     def _claim_for(self, fields: Any, *arguments: Any) -> Document | None:
         """Like `_claim`, but the result may lack what the valid `fields` does not need."""

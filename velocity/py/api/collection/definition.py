@@ -49,8 +49,8 @@ class CollectionDefinition(QueryExecutor):
 
     @property
     def native_types(self) -> bool:
-        """Whether the collection stores `Decimal`, `date` and naive `datetime` values."""
-        return self._native_types
+        """False for a collection of an earlier release that still needs `migrate_types`."""
+        return not self._is_legacy
 
     @property
     @intercepted
@@ -82,8 +82,8 @@ class CollectionDefinition(QueryExecutor):
         from velocity.py.schema.definition import schema_of
 
         schema = None if new_schema is None else schema_of(new_schema)
-        if schema is not None:
-            schema._check_types(self._native_types)
+        if schema is not None and self._is_legacy:
+            schema._reject_native_fields()
         self._backend.evolve(self, schema)
 
     @intercepted

@@ -200,14 +200,14 @@ class CollectionTables(CollectionQueries):
         """An engine's collection that has the matching documents, and the filter left to apply."""
         from velocity.py.api.dataframes import columns
 
-        names, native = columns.names_needed(fields), self._native_types
+        names = columns.names_needed(fields)
         if filter is None:
-            return columns.in_memory(self.name, checked(self.scan()), native, names), None
+            return columns.in_memory(self.name, checked(self.scan()), names), None
         query = self._plain_filter(filter)
 
         def matches() -> ColumnsBase:
             with closing(self._stream(call, query, names=names)) as found:
-                return columns.in_memory(self.name, checked(found), native, names)
+                return columns.in_memory(self.name, checked(found), names)
 
         return self._repeatable(matches), None
 
@@ -215,7 +215,7 @@ class CollectionTables(CollectionQueries):
         """Store the rows that `load` puts into an engine's collection."""
         from velocity.py.api.dataframes import columns
 
-        staged = columns.in_memory(self.name, (), self._native_types)
+        staged = columns.in_memory(self.name, ())
         count = load(staged)
         bulk.put_in_chunks(self, Scan(staged, b"", None))
         return count

@@ -42,13 +42,13 @@ class ColumnSource(Protocol):
 
 
 def in_memory(
-    name: str, documents: Iterable[Document], native_types: bool, names: Set[str] | None = None
+    name: str, documents: Iterable[Document], names: Set[str] | None = None
 ) -> ColumnsBase:
     """Copy documents that the core cannot read in place into a temporary engine. With `names`, copy
     only those fields.
     """
     engine = Engine()
-    definition = load(EMPTY_DEFINITION)(native_types)
+    definition = load(EMPTY_DEFINITION)()
     engine.create_collection(name, 0, definition)
     copy = ColumnsBase(engine, name)
     rows = (

@@ -27,7 +27,7 @@ def to_pandas(
 def of_documents(documents: Sequence[Document]) -> Any:
     """Implement QueryResult.to_pandas."""
     _packages()
-    copy = columns.in_memory("result", checked(documents), native_types=True)
+    copy = columns.in_memory("result", checked(documents))
     ids, *rest = copy._columns_of(None, (copy[each.id] for each in checked(documents)))
     return _frame([ids, *(data for data in rest if data.name != ID)])
 

@@ -21,7 +21,7 @@ def migrate_types(collection: Collection, types: Mapping[str, str]) -> Collectio
         collection._backend.migrate_types(collection, types)
     except NotFoundError:  # of processes that all migrate when they start, one is the first
         current = collection._backend.collection(collection.name)
-        if collection.native_types or not current.native_types:
+        if not collection._is_legacy or current._is_legacy:
             raise
         return migrate_types(current, types)
     with finishing("The collection was migrated"):
@@ -32,5 +32,5 @@ def reject_queue(collection: Collection) -> None:
     if is_queue(collection.indexes):
         raise ConfigError(
             f"cannot migrate {collection.name!r}, because it is a queue",
-            remedy="Drain it, drop it, and create it again with native_types=True",
+            remedy="Drain it, drop it, and create it again",
         )

@@ -128,7 +128,7 @@ class _ResultCache:
     def _fields(self, id: str, result: Any) -> Any:
         if self.binding is not None:
             return stored_result(self.binding, self.results.name, id, result)
-        fields = plain({_RESULT: result}, self.results._backend.default, self.results._native_types)
+        fields = plain({_RESULT: result}, self.results._backend.default)
         if fields[_RESULT] is not result:
             reject_models(result)
         return fields
@@ -173,7 +173,7 @@ class _ResultCache:
             return result  # too large to cache
         except SchemaError as error:
             raise SchemaError(f"cannot cache the result of {self.name}: {error}") from None
-        codec = Codec(native_types=self.results._native_types)
+        codec = Codec()
         return self._result(id, codec.decode(codec.encode(fields)))
 
     def info(self) -> CacheInfo:

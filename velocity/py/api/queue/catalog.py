@@ -13,7 +13,6 @@ from velocity._core.errors import (
     NotFoundError,
     PermissionDeniedError,
     ReadOnlyError,
-    SchemaError,
     VelocityError,
 )
 from velocity._core.usage import unchecked
@@ -49,7 +48,6 @@ def open_queue(
     consistency: Any = None,
     create: bool = True,
     model: Any = None,
-    native_types: bool | None = False,
 ) -> Queue:
     make: Callable[..., Queue] = Queue
     if model is not None:
@@ -59,7 +57,7 @@ def open_queue(
     lease, keep = checked_setting("lease", lease), checked_setting("keep", keep)
     most = checked_setting("max_attempts", max_attempts)
     level = None if consistency is None else consistency_setting("consistency", consistency)
-    state = _state(db, name, level, flag_setting("create", create), native_types)
+    state = _state(db, name, level, flag_setting("create", create))
     if model is None and isinstance(state.store, QueueCalls):
         make = DirectQueue
     return make(state, db.collection(name), lease, most, keep)
@@ -74,9 +72,7 @@ def list_queues(db: VelocityDB) -> list[str]:
     return names
 
 
-def _state(
-    db: VelocityDB, name: str, level: Consistency | None, create: bool, native_types: bool | None
-) -> QueueState:
+def _state(db: VelocityDB, name: str, level: Consistency | None, create: bool) -> QueueState:
     reject_eventual(name, level)
     try:
         jobs = db._handle(name)
@@ -89,16 +85,10 @@ def _state(
             consistency=level or Consistency.STRONG,
             if_not_exists=True,
             shard=False,
-            native_types=native_types,
         )
         jobs = db._handle(name)
     if level not in (None, jobs.consistency):
         db.create_collection(name, consistency=level, if_not_exists=True)  # raises
-    if native_types not in (None, jobs.native_types) and name != LOCKS:
-        raise SchemaError(
-            f"queue {name!r} already exists with native_types={jobs.native_types}",
-            remedy="To change that, drop its collection and create the queue again",
-        )
     entry = db._entries.of(jobs)
     if not entry.queues:
         reject_eventual(name, jobs.consistency)

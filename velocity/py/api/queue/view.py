@@ -108,7 +108,7 @@ def _only_jobs(
         for path, condition in filter.items()
         if str(path).partition(".")[0] in ("state", *JOB_ONLY_FIELDS)
     }
-    compiled = Filter(deciding, jobs._native_types)
+    compiled = Filter(deciding)
     if not any(compiled.matches({"state": state}) for state in OTHER_STATES):
         return filter
     if is_summary and filter.keys() <= {"state", "topic"}:

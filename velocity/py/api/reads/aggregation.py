@@ -18,12 +18,12 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, cast
 from weakref import WeakSet
 
-from velocity._core.codec import Codec
 from velocity._core.engine import is_output, pipeline_shape, unshared
 from velocity._core.errors import MemoryLimitError, NotFoundError, QueryError, VelocityError
 from velocity._core.limits import Limits, budget, held_list
 from velocity._core.usage import unchecked
-from velocity.py.api.reads.pipeline_operands import plain_pipeline
+from velocity.py.api.definitions.creation import create_collection
+from velocity.py.api.reads.pipeline_operands import check_operands
 from velocity.py.language.aggregate.equality_join import INDEX_LOOKUP_COST
 from velocity.py.language.aggregate.group import Group, SortByCount
 from velocity.py.language.aggregate.registry import Context, Stage, compile_stages, run_stages
@@ -56,10 +56,6 @@ _ALL: Mapping[str, Any] = MappingProxyType({})
 PushedDown = tuple[Iterable[Fields], list[Stage]]  # the output of some stages, and the other stages
 
 
-class _OtherTypesError(Exception):
-    """A pipeline was compiled for a collection of the same name with other `native_types`."""
-
-
 class _Collections:
     """The view of the database that stages use."""
 
@@ -67,8 +63,7 @@ class _Collections:
         self.source, self.now = source, clock.now()  # of the current call
         # While the call reads one state: its own handle, and the context of `source`.
         self._isolated: tuple[Collection, AbstractContextManager[Collection]] | None = None
-        self._source_is_native = self.has_native = source._native_types
-        self._native_types: dict[str, bool] = {}  # of the other collections, when it was compiled
+        self.others: set[str] = set()  # the names of the other collections
         self.programs: Programs = {}
         # The checks of the compiler, which each call repeats.
         self.checks: list[tuple[Callable[[_Collections, str], object], str]] = []
@@ -78,9 +73,7 @@ class _Collections:
 
     def compile(self, pipeline: Any) -> list[Stage]:
         try:
-            return compile_stages(
-                Context(Compiler("", (), self.now, self._source_is_native), self), pipeline
-            )
+            return compile_stages(Context(Compiler("", (), self.now), self), pipeline)
         except RecursionError:
             raise QueryError("the pipeline is nested too deeply") from None
 
@@ -94,7 +87,7 @@ class _Collections:
         if self._isolated is not None:
             return
         live = self.source
-        state = live._one_state(self._native_types, idles)
+        state = live._one_state(self.others, idles)
         self.source = state.__enter__()
         self._isolated = live, state
         if self.source is not live:
@@ -132,25 +125,15 @@ class _Collections:
     def _check_output(self, name: str) -> None:
         self.source._check_output(name)
 
-    def _check_types(self, name: str) -> None:
-        found = self.existing(name)
-        native_types = self._source_is_native if found is None else found._native_types
-        if self._native_types.setdefault(name, native_types) != native_types:
-            raise _OtherTypesError
-
     def check(self, name: str) -> None:
-        if name not in self._native_types:
-            self._check_types(name)
-        self.has_native |= self._native_types[name]
-        self.checks.append((_Collections._check_types, name))
+        self.others.add(name)
 
-    def native_types(self, name: str) -> bool:
-        return self._native_types[name]
+    def are_operands(self, name: str, values: list[Any]) -> bool:
+        return not self.is_legacy(name) or not has_native(values)
 
-    def check_storable(self, name: str, documents: Iterable[Fields]) -> None:
-        if self.has_native and not self._native_types[name]:  # `default` must not convert them
-            for fields in filter(has_native, documents):
-                Codec().encode(fields)
+    def is_legacy(self, name: str) -> bool:
+        found = self.existing(name)
+        return found is not None and found._is_legacy
 
     def check_output(self, name: str) -> None:
         self._check_output(name)
@@ -220,11 +203,8 @@ class _Collections:
         backend, level = self.source._backend, self.source.consistency
         from velocity.py.api.writes.dry_run import validate_documents
 
-        validate_documents(name, documents, self._source_is_native)
-        if self._source_is_native:
-            backend.create_native_collection(name, None, level, True)
-        else:
-            backend.create_collection(name, None, level)
+        validate_documents(name, documents)
+        create_collection(backend, name, None, level)
         return self.source._sibling(name)
 
 
@@ -239,9 +219,15 @@ class _Pipeline:
         stages = self._database.compile(spec if shape is None else self._template(spec))
         self.input = PipelineInput(stages, self._database)
         self._matches = [each for each in self.input.stages if isinstance(each, Match)]
+        self.check_operands(spec)
+
+    def check_operands(self, spec: Any) -> None:
+        database = self._database
+        if database.source._is_legacy or any(map(database.is_legacy, database.others)):
+            check_operands(database.source, spec, database.existing)
 
     def _template(self, spec: Any) -> Any:
-        template, self._parameters = template_of(spec, self._database.source._native_types)
+        template, self._parameters = template_of(spec)
         for parameter in self._parameters:
             if parameter.value == NOW:
                 parameter.value = self._database.now
@@ -266,7 +252,7 @@ class _Pipeline:
             raise
 
     def output(self) -> Iterable[Fields]:
-        if self._database._native_types:  # it names other collections
+        if self._database.others:
             self._database.isolate(self.input.is_lazy)
         rows, rest = self.input.start(self._database.source, isolates=True)
         if not rest:
@@ -291,27 +277,25 @@ _idle: TemplateCache[_Pipeline] = TemplateCache()  # for all collections
 def _acquire(collection: Collection, spec: Any, converted: bool = False) -> _Pipeline:
     """Return a cached or a new pipeline, which the caller must release."""
     values: list[Any] = []
-    shape = pipeline_shape(spec, values, None, collection._native_types)
+    shape = pipeline_shape(spec, values)
     if shape is None:
         if converted:
             return _Pipeline(collection, spec)
-        return _acquire(collection, plain_pipeline(collection, spec), True)
+        return _acquire(collection, collection._converted(spec), True)
     try:
         pipeline = _idle[shape].pop()
     except LookupError:
         with suppress(QueryError):
             return _Pipeline(collection, spec, shape)
         return _Pipeline(collection, spec)  # its message has the values instead of parameters
-    try:
-        pipeline.bind(collection, values)
-    except _OtherTypesError:
-        return _Pipeline(collection, spec)
+    pipeline.bind(collection, values)
+    pipeline.check_operands(spec)
     return pipeline
 
 
 def check_stages(collection: Collection, pipeline: Any) -> None:
     """Raise QueryError for the first invalid stage, without running any."""
-    _Collections(collection).compile(plain_pipeline(collection, pipeline))
+    _Collections(collection).compile(collection._converted(pipeline))
 
 
 def aggregate(collection: Collection, pipeline: Any) -> list[Fields]:
@@ -327,7 +311,7 @@ def aggregate(collection: Collection, pipeline: Any) -> list[Fields]:
 def stream(collection: Collection, pipeline: Any) -> Generator[Fields]:
     """Run the pipeline of a cursor, and yield its results."""
     if pipeline_shape(pipeline, []) is None:
-        pipeline = plain_pipeline(collection, pipeline)
+        pipeline = collection._converted(pipeline)
     pipeline = _unshared(pipeline)  # the caller may modify its own
     if isinstance(pipeline, list) and any(map(is_output, pipeline)):
         raise QueryError("the pipeline of a cursor cannot have $out or $merge. Use aggregate()")
@@ -341,7 +325,7 @@ def stream(collection: Collection, pipeline: Any) -> Generator[Fields]:
 
 def explain(collection: Collection, pipeline: Any) -> dict[str, Any]:
     """Run the stages that are pushed down to the collection, and report their plan."""
-    pipeline = plain_pipeline(collection, pipeline)
+    pipeline = collection._converted(pipeline)
     return collection._repeatable(lambda: _report(collection, pipeline))
 
 

@@ -37,9 +37,6 @@ MakeEvent = Callable[..., ChangeEvent | None]  # takes an event's fields; None s
 class Watchable(Protocol):
     """A collection of an engine in this process."""
 
-    @property
-    def _native_types(self) -> bool: ...
-
     def _change_reader(
         self, since: int | None, position: int | None, filter: Any, make: MakeEvent
     ) -> Any:
@@ -67,7 +64,7 @@ class Watch(Iterator[ChangeEvent]):
     ) -> None:
         make: MakeEvent = ChangeEvent
         if isinstance(filter, Mapping) and names_id(filter):
-            make, filter = _id_filter(filter, collection._native_types), None
+            make, filter = _id_filter(filter), None
         reader = collection._change_reader(*_start_position(since), filter, make)
         self._begin(reader, reader.sequence if since is None else since)
 
@@ -202,13 +199,13 @@ def removal_filter(filter: Mapping[str, Any]) -> dict[str, Any]:
     return {ID: filter[ID]} if ID in filter else {}
 
 
-def _id_filter(filter: Mapping[str, Any], native_types: bool) -> MakeEvent:
+def _id_filter(filter: Mapping[str, Any]) -> MakeEvent:
     """Return an event factory for a filter on "_id", which encoded bodies do not contain.
 
     The factory returns None for a change that does not match. A removal is matched only by its id.
     """
-    for_document = Filter(filter, native_types)
-    for_removal = Filter(removal_filter(filter), native_types)
+    for_document = Filter(filter)
+    for_removal = Filter(removal_filter(filter))
 
     def make(
         kind: ChangeKind, id: str, document: Document | None, *position: int

@@ -19,7 +19,6 @@ from velocity._core.errors import (
     QueryError,
     SchemaError,
     VelocityError,
-    collection_dropped_error,
 )
 from velocity._core.foreign import Default, plain
 from velocity._core.limits import checked as interruptible
@@ -35,7 +34,7 @@ from velocity.py.language.arguments import has_operators
 from velocity.py.language.id_field import ID
 from velocity.py.language.updates import Change, read_update
 from velocity.py.language.upsert import equalities, new_document
-from velocity.py.records.operation import BatchOperation, NonNativeOperation, as_non_native
+from velocity.py.records.operation import BatchOperation
 from velocity.py.records.results import Compare, TransactResult
 from velocity.py.values.clock import is_applying
 from velocity.py.values.equality import fields_match, is_object
@@ -120,7 +119,7 @@ class BatchTransaction(Transaction):
     ) -> Callable[[Document, bool], None]:
         """Return a function that buffers the write of a match, without its result."""
         handle, kind = self._handle(op.collection), _OP_KINDS[op.kind]
-        fields = None if kind == "delete" else plain(op.fields, None, handle._native_types)
+        fields = None if kind == "delete" else plain(op.fields)
         if kind == "update" and (isinstance(fields, (list, tuple)) or has_operators(fields)):
             program = handle._edit_program(fields) if op.array_filters is None else None
             kind, fields = "rewrite" if program is None else "edit", program
@@ -176,34 +175,19 @@ def checked(
     for position, operation in enumerate(interruptible(result)):
         try:
             if default is not None and isinstance(operation, BatchOperation):
-                native_types = _has_native_types(db, operation.collection)
-                result[position] = operation = _converted(operation, default, native_types)
+                result[position] = operation = _converted(operation, default)
             _check(operation, kinds)
         except VelocityError as error:
             raise error.amend(position=position) from None
     return result
 
 
-def _has_native_types(db: VelocityDB | None, name: Any) -> bool:
-    """An invalid or unknown name is reported later, by the operation that uses it."""
-    try:
-        return db is not None and isinstance(name, str) and db._handle(name)._native_types
-    except NotFoundError, SchemaError:
-        return False
-
-
-def _converted(op: BatchOperation, default: Default, native_types: bool) -> BatchOperation:
+def _converted(op: BatchOperation, default: Default) -> BatchOperation:
     fields = op.fields.fields if isinstance(op.fields, Document) else op.fields
     given = fields, op.filter, op.array_filters
-    if (made := plain(given, default, native_types)) is given:
+    if (made := plain(given, default)) is given:
         return op
-    op = replace(op, fields=made[0], filter=made[1], array_filters=made[2])
-    return op if native_types else as_non_native(op)
-
-
-def _check_non_native(collection: Collection) -> None:
-    if collection._native_types:
-        raise collection_dropped_error(collection.name, "replaced during the call")
+    return replace(op, fields=made[0], filter=made[1], array_filters=made[2])
 
 
 def _check(operation: BatchOperation, kinds: tuple[str, ...]) -> None:
@@ -262,8 +246,6 @@ def apply_batch(db: VelocityDB, operations: Iterable[BatchOperation]) -> list[in
 def _without_reading(db: VelocityDB, op: BatchOperation) -> Op:
     """Convert an operation to one that the core applies. Raises EditDeclinedError."""
     collection = db._handle(op.collection)
-    if type(op) is NonNativeOperation:
-        _check_non_native(collection)
     if not op.reads:
         return _OP_KINDS[op.kind], collection, op.id, op.fields, op.ttl, None
     is_by_id = op.filter is None and op.array_filters is None
@@ -280,8 +262,6 @@ def apply_plain(db: VelocityDB, batch: list[BatchOperation], checks: list[Op]) -
         nonlocal position
         for op in interruptible(batch):
             collection = db._handle(op.collection)
-            if type(op) is NonNativeOperation:
-                _check_non_native(collection)
             yield _OP_KINDS[op.kind], collection, op.id, op.fields, op.ttl, None
             position += 1
 
@@ -341,8 +321,6 @@ def perform(transaction: BatchTransaction, operations: list[BatchOperation]) -> 
                 is_last = position == last_filters[op.collection]
                 count = transaction.write_matches(op, position, ids if is_last else None)
                 results.append(_upsert(transaction, op) if op.upsert and not count else count)
-            if type(op) is NonNativeOperation:  # last, since each step has looked the collection up
-                _check_non_native(transaction._handle(op.collection))
         except VelocityError as error:
             raise error.amend(position=position) from None
     return results
@@ -366,15 +344,12 @@ def _lifetime(document: Document) -> float:
 
 
 def _change_of(transaction: BatchTransaction, op: BatchOperation) -> Change:
-    native_types = transaction._handle(op.collection)._native_types
-    update, filter, array_filters = plain(
-        (op.fields, op.filter, op.array_filters), None, native_types
-    )
-    return read_update(update, filter, array_filters, native_types)
+    given = plain((op.fields, op.filter, op.array_filters))
+    return read_update(*transaction._handle(op.collection)._checked(given, SchemaError))
 
 
 def _upsert(transaction: BatchTransaction, op: BatchOperation) -> int:
-    filter = plain(op.filter or {}, None, transaction._handle(op.collection)._native_types)
+    filter = plain(op.filter or {})
     if op.kind == "update":
         new = new_document(filter, _change_of(transaction, op))
         id, fields = new.id, new.fields
@@ -449,9 +424,7 @@ def checked_condition(
             raise QueryError(f"{where}: {name} must be a string, got {type(value).__name__}")
     _check_expectations(item, where)
     fields, default = item.fields, None if db is None else db._opened.default
-    if default is not None or plain(fields) is not fields:
-        fields = plain(fields, default, _has_native_types(db, item.collection))
-    item = replace(item, fields=fields, version=plain(item.version))
+    item = replace(item, fields=plain(fields, default), version=plain(item.version))
     if isinstance(item.version, bool) or not isinstance(item.version, (int, type(None))):
         raise QueryError(f"{where}: version must be an integer, got {item.version!r:.80}")
     if not isinstance(item.exists, (bool, type(None))):
@@ -499,6 +472,5 @@ def _holds(collection: Collection, document: Document | None, condition: Compare
             return False
     if condition.fields is None:
         return True
-    return document is not None and fields_match(
-        document, condition.fields, collection._native_types
-    )
+    expected = collection._checked(condition.fields, SchemaError)
+    return document is not None and fields_match(document, expected)

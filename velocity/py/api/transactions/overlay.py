@@ -159,9 +159,9 @@ def id_bytes(id: str) -> bytes:
     return id.encode("utf-8", "surrogatepass")
 
 
-def matcher(filter: Mapping[str, Any], native_types: bool) -> Callable[[Document], bool]:
+def matcher(filter: Mapping[str, Any]) -> Callable[[Document], bool]:
     """Compile a filter for any documents, stored or not. Raises QueryError."""
-    compiled = Filter(filter, native_types)
+    compiled = Filter(filter)
     return lambda document: compiled.matches(with_id(document))
 
 

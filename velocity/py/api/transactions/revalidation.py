@@ -182,7 +182,7 @@ class _Test:
         if isinstance(collection, QueryBase) and not names_id(filter):
             test, compiled = collection._matches, collection._filter(filter)  # without decoding
             return lambda document: test(document, compiled)
-        return matcher(filter, collection._native_types)
+        return matcher(filter)
 
     def __call__(self, document: Document) -> bool:
         return self._compiled(document)

@@ -93,7 +93,7 @@ class _Sources:
             except VelocityError:  # the live read reports an error that also concerns it
                 return None
         view = self._views[handle.name]
-        return view if view._native_types == handle._native_types else None  # else it has migrated
+        return view if view._is_legacy == handle._is_legacy else None  # else it has migrated
 
     def close(self) -> None:
         self.is_one_state = False

@@ -410,17 +410,16 @@ class Transaction:
         """
         fields = without_unset(fields)
         check_update(fields, id)
-        default, native_types = self._db._backend.default, self._native_types_of(collection)
+        default, handle = self._db._backend.default, self._active_handle(collection)
         if isinstance(fields, (list, tuple)):
-            changes: Any = plain(fields, default, native_types)
+            changes: Any = plain(fields, default)
         else:
-            changes = checked_object("fields", fields, default, native_types)
+            changes = checked_object("fields", fields, default)
         if isinstance(fields, (list, tuple)) or has_operators(changes):
             before_commit_wait()  # the work has no bound, so velocity.aio repeats it in a thread
-            check_paths(self._db._handle(collection), None, None, None, changes)
-        change = read_update(
-            changes, None, plain(array_filters, default, native_types), native_types
-        )
+            check_paths(handle, None, None, None, changes)
+        given = changes, None, plain(array_filters, default)
+        change = read_update(*handle._checked(given, SchemaError))
         if upsert and self._document(collection, id) is None:
             return self._write("insert", collection, id, new_document({ID: id}, change).fields, ttl)
         return self._change(collection, id, change, ttl)
@@ -478,10 +477,8 @@ class Transaction:
             return self.compare_and_swap(collection, *request, expected_revision=revision)
         check_swap(collection, id, expected, value, expected_version, replace, expected_revision)
         document = self._document(collection, id)
-        default, native_types = self._db._backend.default, self._native_types_of(collection)
-        swap = Swap(
-            expected, value, expected_version, expected_revision, replace, default, native_types
-        )
+        handle = self._active_handle(collection)
+        swap = Swap(handle, expected, value, expected_version, expected_revision, replace)
         if not swap.holds(document):
             return swap_result(False, document)
         kind, fields = swap.write(document)
@@ -571,9 +568,9 @@ class Transaction:
         if has_written := bool(self._written.get(collection)):
             written, test = (
                 self._buffered(collection),
-                overlay.matcher(filter, handle._native_types),
+                overlay.matcher(filter),
             )
-            project = projection_of(handle._plain(fields), filter, handle._native_types)
+            project = projection_of(handle._plain(fields), filter)
             page = overlay.Page(sort, limit, offset)
             found = self._stored_matches(collection, filter, page)
             own = lookup.Lookup(filter, test).find(written, page.order, page.needed)
@@ -682,7 +679,7 @@ class Transaction:
         if not self._written.get(collection):
             return lambda: 0
         searches, new = self._searched[collection], self._buffered(collection)
-        count = lookup.Lookup(filter, overlay.matcher(filter, searches.handle._native_types)).count
+        count = lookup.Lookup(filter, overlay.matcher(filter)).count
         old = searches.replaced
         for id in new.ids[len(old) :]:
             old[id] = self._first_read(collection, id)
@@ -735,14 +732,14 @@ class Transaction:
         transactional.complete(self, job, result)
 
     def _object(self, handle: Collection, fields: Any) -> Mapping[str, Any]:
-        return checked_object("fields", fields, self._db._backend.default, handle._native_types)
+        return checked_object("fields", fields, self._db._backend.default)
 
-    def _native_types_of(self, collection: str) -> bool:
+    def _active_handle(self, collection: str) -> Collection:
         self._check_active()
         handle = self._checked  # usually that collection
         if handle is None or handle.name != collection:
             handle = self._db._handle(collection)
-        return handle._native_types
+        return handle
 
     def _check_active(self) -> None:
         if self._ended:

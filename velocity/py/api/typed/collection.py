@@ -550,7 +550,7 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         if self._direct is None:  # on an event loop
             raise WouldBlock
         with suppress(NotFoundError):
-            return self._direct._sibling(name)._native_types
+            return self._direct._sibling(name).native_types
         return self._binding.form.native_types
 
     def _path(self, path: Any) -> Any:
@@ -574,7 +574,7 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         if fields is None:
             return partial(_validated, self._convert)
         fields, convert = self._projection(fields)
-        part: Any = returned_part(fields, self._binding.form.native_types)
+        part: Any = returned_part(fields)
         return lambda document: _validated(convert, part(document))
 
     def _new_document(self, filter: Filter, change: Change) -> Document:

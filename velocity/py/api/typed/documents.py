@@ -384,7 +384,7 @@ class TypedDocuments[T](PymongoRemedies):
                 while attempts.begin():  # exactly one of these calls takes effect
                     with suppress(*[NotFoundError] if upsert else []):
                         return write(key, update, **given({"array_filters": filters, **options}))
-                    change = read_update(update, None, filters, self._binding.form.native_types)
+                    change = read_update(update, None, filters)
                     new = self._completed(new_document({ID: key}, change))
                     with suppress(DuplicateKeyError):
                         return int(self._method("insert")(key, new, **given(options)))
@@ -591,7 +591,7 @@ class TypedTransaction[T](TypedDocuments[T]):
     def _check_not_migrated(self) -> None:
         """A transaction finds a collection by name, so it could store strings after a migration."""
         found = self._transaction._db._handles.get(self._name)
-        if found is not None and found._native_types != self._collection._native_types:
+        if found is not None and found.native_types != self._collection.native_types:
             self._transaction.rollback()
             raise collection_dropped_error(self._name, "migrated")
 

@@ -34,12 +34,12 @@ def validate_ops(engine: AppliesBatches, *ops: tuple[Any, ...]) -> None:
         pass
 
 
-def validate_documents(name: str, documents: Mapping[str, Any], native_types: bool) -> None:
+def validate_documents(name: str, documents: Mapping[str, Any]) -> None:
     """Raise the error that a batch of these documents, by id, would raise in a new collection.
 
     They are stored in a temporary engine, so the batch also takes the memory of the real one.
     """
-    metadata = load(EMPTY_DEFINITION)(native_types)
+    metadata = load(EMPTY_DEFINITION)()
     with closing(Engine()) as scratch:
         scratch.create_collection(name, 0, metadata)
         collection = CollectionBase(scratch, name)

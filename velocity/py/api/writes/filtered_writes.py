@@ -78,17 +78,14 @@ class CompiledUpdate:
         """Raises QueryError if the update is invalid."""
         if self._change is None:
             update, filter, array_filters = self.given
-            default, native_types = (
-                self._collection._backend.default,
-                self._collection._native_types,
-            )
+            default = self._collection._backend.default
             if isinstance(update, (list, tuple)):
-                update = plain(update, default, native_types)
+                update = plain(update, default)
             else:
-                update = checked_update(update, default, native_types)
-                array_filters = plain(array_filters, default, native_types)
+                update = checked_update(update, default)
+                array_filters = plain(array_filters, default)
             self.given = update, filter, array_filters  # `default` may have consumed an iterator
-            self._change = read_update(update, filter, array_filters, native_types)
+            self._change = read_update(*self._collection._checked(self.given, SchemaError))
         return self._change
 
     def validate(self) -> None:

@@ -20,14 +20,12 @@ if TYPE_CHECKING:
     from velocity.py.records.results import CASRequest
 
 
-def checked_object(
-    what: str, fields: Any, default: Default | None, native_types: bool
-) -> Mapping[str, Any]:
+def checked_object(what: str, fields: Any, default: Default | None) -> Mapping[str, Any]:
     """Return the argument as a mapping of storable values. For a Document, these are its current
     `fields`, or its fields as they were read if `what` is "expected"."""
     if isinstance(fields, Document):
         fields = fields.to_dict() if what == "expected" else fields.fields
-    known: Mapping[str, Any] = plain(fields, default, native_types)
+    known: Mapping[str, Any] = plain(fields, default)
     if not is_object(known):
         raise SchemaError(f"{what} must be a dict, got {type(fields).__name__}")
     return known
@@ -38,21 +36,17 @@ class Swap:
 
     def __init__(
         self,
+        collection: Collection,
         expected: Any,
         value: Any,
         expected_version: Any,
         expected_revision: str | None,
         replace: bool,
-        default: Default | None,
-        native_types: bool = False,
     ) -> None:
-        self._native_types = native_types
-        self.value, self._replace = checked_object("value", value, default, native_types), replace
-        self.expected = (
-            None
-            if expected is None
-            else checked_object("expected", expected, default, native_types)
-        )
+        default = collection._backend.default
+        self.value, self._replace = checked_object("value", value, default), replace
+        self.expected = None if expected is None else checked_object("expected", expected, default)
+        collection._checked(self.expected, SchemaError)
         self.version = plain(expected_version)
         if self.version is not None and not is_integer(self.version):
             kind = type(self.version).__name__
@@ -69,7 +63,7 @@ class Swap:
             return False
         if self.revision is not None and self.revision != document.revision:
             return False
-        return fields_match(document, self.expected or {}, self._native_types)
+        return fields_match(document, self.expected or {})
 
     def write(self, document: Document | None) -> tuple[OpKind, dict[str, Any]]:
         """Return the kind of the write and the complete new fields."""
@@ -82,15 +76,13 @@ def checked_swap(collection: Collection, request: CASRequest) -> Swap:
     """Check the arguments of Collection.compare_and_swap as the core does: all of them, even if
     nothing will be written."""
     id, value, expected, ttl = request.key, request.value, request.expected, request.ttl
-    backend, native_types = collection._backend, collection._native_types
+    backend = collection._backend
     if value is None:
         raise SchemaError("compare_and_swap requires value, the fields to write on a match")
-    value = as_object("value", value, backend.default, native_types)
-    expected = (
-        None if expected is None else as_object("expected", expected, backend.default, native_types)
-    )
+    value = as_object("value", value, backend.default)
+    expected = None if expected is None else as_object("expected", expected, backend.default)
     version, revision = request.expected_version, request.expected_revision
-    swap = Swap(expected, value, version, revision, request.replace, backend.default, native_types)
+    swap = Swap(collection, expected, value, version, revision, request.replace)
     if swap.version is not None and not 0 <= swap.version < 2**64:
         raise SchemaError(
             "expected_version must be between 0 (the document must not exist) and 2**64-1, "

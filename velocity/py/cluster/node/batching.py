@@ -23,7 +23,6 @@ from velocity.py.embedded.collection import EmbeddedCollection, direct
 from velocity.py.rpc.deadline import bounded, served
 from velocity.py.rpc.requests import WRITES
 from velocity.py.rpc.session import handle_of
-from velocity.py.wire.native_types import is_native_number
 from velocity.py.wire.values import decoded
 
 _SHAPE = list, list, dict  # of the arguments, the collection and the keyword arguments
@@ -35,7 +34,7 @@ class RequestBatcher:
     Args:
         is_replicated: Whether a collection's writes go through the Raft log.
         needs_extra_acks: Whether they wait for more than a majority, which requires a thread.
-        is_ready: Whether a method with these arguments and `native_types` may be proposed as it is.
+        is_ready: Whether a method with these arguments may be proposed as it is.
         is_ready_for_queue: Likewise, for a decoded call of a queue and its size.
     """
 
@@ -45,7 +44,7 @@ class RequestBatcher:
         timeout: float,
         is_replicated: Callable[[str], bool],
         needs_extra_acks: Callable[[str], bool],
-        is_ready: Callable[[str, list[Any], dict[str, Any], bool], bool],
+        is_ready: Callable[[str, list[Any], dict[str, Any]], bool],
         is_ready_for_queue: Callable[[dict[str, Any], int], bool],
     ) -> None:
         self._is_ready_for_queue = is_ready_for_queue
@@ -84,8 +83,8 @@ class RequestBatcher:
     def _may_propose(self, call: dict[str, Any], size: int) -> bool:
         if (method := call["method"]) not in WRITES:
             return self._is_ready_for_queue(call, size)
-        (name, number), args, kwargs = call["collection"], call["args"], call.get("kwargs", {})
-        if not self._is_ready(method, args, kwargs, is_native_number(number)):
+        (name, _), args, kwargs = call["collection"], call["args"], call.get("kwargs", {})
+        if not self._is_ready(method, args, kwargs):
             return False
         extra = sizes.of_call(self._node, method, name, args, kwargs)
         return admit_at_once(self._node, size, extra, adds=not METHODS[method].removes)

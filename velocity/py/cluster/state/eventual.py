@@ -201,7 +201,7 @@ class EventualBackend(EmbeddedBackend):
         raise ConsistencyError(
             f"cannot migrate eventual collection {collection.name!r}, because nodes may hold "
             "writes that they have not sent yet",
-            remedy="Copy its documents to a new collection with native_types=True",
+            remedy="Copy its documents to a new collection",
         )
 
     def evolve(self, collection: Collection, schema: Schema | None) -> None:

@@ -301,7 +301,7 @@ class ReplicaReader:
         self._changed = history.follow(collection._number)
         tip = history.tip
         self._done = _start(tip, since, position)  # the changes up to here are read
-        if since and collection._native_types:
+        if since and not collection._is_legacy:
             end = tip.applied + (1 << CALL_BITS)  # with the entry that is being applied
             check_resumable(collection.name, read_metadata(collection), since, end)
         self._feed = self._open(tip)

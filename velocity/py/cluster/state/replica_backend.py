@@ -35,7 +35,7 @@ from velocity.py.records.enums import Consistency
 from velocity.py.runtime.files import retry_interrupted, sync_directory
 from velocity.py.schema.definition import Schema
 from velocity.py.values.clock import fixed_time
-from velocity.py.wire.native_types import NATIVE_BIT
+from velocity.py.wire.collection_numbers import NATIVE_BIT
 
 DISCARDED = "discarded"  # the field of the marker in a replica without its documents
 Declared = tuple[int, str, int, bytes]  # the number, name, level and metadata of a collection

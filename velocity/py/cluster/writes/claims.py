@@ -47,7 +47,7 @@ class Claims:
         ttl: Any = None,
     ) -> bool:
         """Whether every node can evaluate a claim with these arguments."""
-        validator = self._proposer.validators[collection._native_types]
+        validator = self._proposer.validator
         return (
             is_deterministic_filter(filter)
             and is_deterministic_update(update, array_filters)

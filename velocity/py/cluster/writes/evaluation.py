@@ -46,8 +46,8 @@ from velocity.py.rpc.backend import RpcBackend, first_match
 from velocity.py.rpc.deadline import extended
 from velocity.py.rpc.dispatch import WireCall, execute
 from velocity.py.rpc.session import Session, handle_of
+from velocity.py.wire.collection_numbers import is_native_number
 from velocity.py.wire.frames import MESSAGE_MAX
-from velocity.py.wire.native_types import is_native_number
 from velocity.py.wire.values import call_encoder, encoded
 
 APPLY_TIME = 50e-6  # seconds beyond `timeout` that a call waits for each document that it writes
@@ -240,7 +240,7 @@ class EffectsBackend(RpcBackend):
 
     def _storable(self, op: Op) -> Op:
         """Return an operation with its values converted, or raise the error for an invalid one."""
-        if self.proposer.validators[op[1]._native_types].accepts_op(op):
+        if self.proposer.validator.accepts_op(op):
             return op
         kind, collection, id, fields, ttl, expected = op
         fields = collection._converted(fields.fields if isinstance(fields, Document) else fields)

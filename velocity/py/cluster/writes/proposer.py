@@ -42,12 +42,11 @@ class Proposer:
 
     def __init__(self, node: Node, config: Config) -> None:
         self.node, self.config = node, config
-        self.validators = {native_types: Validator(native_types) for native_types in (False, True)}
+        self.validator = Validator()
         self._encode_op = call_encoder({}, config.default, MESSAGE_MAX)
 
     def close(self) -> None:
-        for validator in self.validators.values():
-            validator.close()
+        self.validator.close()
 
     @property
     def timeout(self) -> float:
@@ -64,11 +63,7 @@ class Proposer:
         head: dict[str, Any] = {"method": method.wire, **fields}
         if collection is not None:
             head["collection"] = named(collection)
-        return call_encoder(head, self.config.default, CALL_MAX, self.has_types(collection))
-
-    def has_types(self, collection: Collection | None) -> bool:
-        """Whether the calls of a collection, or of the database, are encoded with native types."""
-        return collection is None or collection._native_types
+        return call_encoder(head, self.config.default, CALL_MAX)
 
     def needs_extra_acks(self, name: str) -> bool:
         """Whether a collection's writes wait for more nodes than a majority."""

@@ -163,7 +163,7 @@ def _batches(found: Iterable[list[tuple[str, int]]]) -> Iterator[tuple[list[str]
 
 def _step(proposer: Proposer, collection: Collection, method: str, argument: Any) -> bytes:
     head = {"method": method, "collection": named(collection)}
-    encode = call_encoder(head, proposer.config.default, CALL_MAX, collection._native_types)
+    encode = call_encoder(head, proposer.config.default, CALL_MAX)
     return encode((named(collection), argument), {})
 
 

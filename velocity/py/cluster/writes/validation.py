@@ -34,9 +34,9 @@ _ANY = "any"  # a valid name and id
 class Validator:
     """Thread-safe. Each check takes the arguments of its method, and yields writes to encode."""
 
-    def __init__(self, native_types: bool) -> None:
+    def __init__(self) -> None:
         self._backend = EmbeddedBackend(Config())
-        self._backend.create_collection(_ANY, None, None, native_types)
+        self._backend.create_native_collection(_ANY, None, None, True)
         self._empty = self._backend.local_collection(_ANY)
         self._checks: dict[str, Callable[..., Iterable[Op]]] = {
             **dict.fromkeys(("put", "insert", "replace"), self._put),
@@ -110,7 +110,7 @@ class Validator:
         program: Any = self._empty._edit_program(fields)
         if program is not None:
             return [("edit", self._empty, id, program, ttl, None)]
-        read_update(fields, native_types=self._empty._native_types)
+        read_update(fields)
         operands = [operand for paths in fields.values() for operand in paths.items()]
         return [("update", self._empty, id, {_ANY: operands}, ttl, None)]
 
@@ -171,7 +171,7 @@ def check_catalog_change(
     """Make the change in an empty database, which raises if an argument is invalid."""
     with closing(EmbeddedBackend(Config())) as backend:
         if collection is not None:
-            backend.create_collection(collection.name, None, None, collection._native_types)
+            backend.create_collection(collection.name, None, None, not collection._is_legacy)
             try:
                 method.invoke(backend.collection(collection.name), *args, **kwargs)
             except NotFoundError:  # the replica may have the index that is dropped

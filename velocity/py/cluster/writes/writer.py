@@ -25,10 +25,8 @@ from velocity.py.config.settings import Config
 from velocity.py.records.operation import BatchOperation
 from velocity.py.records.results import Compare
 from velocity.py.rpc.dispatch import WireCall, execute
-from velocity.py.rpc.non_native_operations import NON_NATIVE, mark_non_native, non_native_field
 from velocity.py.rpc.session import Session
 from velocity.py.wire.frames import MESSAGE_MAX
-from velocity.py.wire.native_types import is_native_number
 from velocity.py.wire.values import call_encoder, decoded
 
 
@@ -57,15 +55,14 @@ class Writer:
             return self.proposer.propose_records(collection, *args, **kwargs)
         if is_deterministic(method.name, args, kwargs):
             try:
-                message = self._encode(method, collection, args, kwargs)
+                message = self.proposer.encoder(method, collection)((*args,), dict(kwargs))
             except SchemaError:  # if a commit is only too large, its effects take several entries
                 if not method.commits:
                     raise
             else:
                 return self.write_deterministic(method, collection, message)
         if (default := self.proposer.config.default) is not None:  # once, as a client does
-            head = non_native_field(args, kwargs)
-            encode = call_encoder(head, default, MESSAGE_MAX, self.proposer.has_types(collection))
+            encode = call_encoder({}, default, MESSAGE_MAX)
             args, kwargs = arguments_of(encode((*args,), {**kwargs}))
         return self._evaluate(method, collection, args, kwargs)
 
@@ -76,26 +73,14 @@ class Writer:
         args, kwargs = arguments_of(message)
         if method.changes_catalog:
             check_catalog_change(method, collection, args, kwargs)
-        elif not self.is_ready(method.name, args, kwargs, _all_native(method, collection, args)):
+        elif not self.is_ready(method.name, args, kwargs):
             return self._evaluate(method, collection, args, kwargs)
         return self._propose_call(method, collection, args, kwargs, message)
 
-    def is_ready(
-        self, method: str, args: Sequence[Any], kwargs: Mapping[str, Any], native_types: bool
-    ) -> bool:
+    def is_ready(self, method: str, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bool:
         """Whether a write of documents with these decoded arguments may be proposed as it is."""
-        validator = self.proposer.validators[native_types]
+        validator = self.proposer.validator
         return is_deterministic(method, args, kwargs) and validator.accepts(method, args, kwargs)
-
-    def _encode(
-        self,
-        method: Method,
-        collection: Collection | None,
-        args: Sequence[Any],
-        kwargs: Mapping[str, Any],
-    ) -> bytes:
-        head = non_native_field(args, kwargs) if method.takes_operations else {}
-        return self.proposer.encoder(method, collection, **head)((*args,), dict(kwargs))
 
     def _propose_call(
         self,
@@ -131,17 +116,7 @@ class Writer:
 def arguments_of(message: bytes) -> tuple[list[Any], dict[str, Any]]:
     """Return the arguments of an encoded call, as every node will decode them."""
     call = decoded(message)
-    args, kwargs = call["args"], call.get("kwargs", {})
-    if NON_NATIVE in call:
-        mark_non_native(call[NON_NATIVE], args, kwargs)
-    return args, kwargs
-
-
-def _all_native(method: Method, collection: Collection | None, args: Sequence[Any]) -> bool:
-    """Whether a call is known to write only collections with native types."""
-    if collection is not None:
-        return collection._native_types
-    return method.commits and all(is_native_number(op[1][1]) for op in args[0])
+    return call["args"], call.get("kwargs", {})
 
 
 def _names_in(

@@ -189,7 +189,6 @@ class Store:
             layout.schema(name),
             consistency=level,
             if_not_exists=True,
-            native_types=False,
         )
         try:
             return create(shard=layout.shard)

@@ -95,7 +95,7 @@ class Submission(Store):
         made, moment = _members(graph, workflowspec, None), now()
         with VelocityDB(Config(storage_mode="memory-only")) as db:  # only a write checks index keys
             for name in ("processgraphs", "processes", "attributes"):
-                trial = db.create_collection(name, LAYOUTS[name].schema(name), native_types=False)
+                trial = db.create_collection(name, LAYOUTS[name].schema(name))
                 add_indexes(trial, LAYOUTS[name].indexes)
             db["processgraphs"].insert(*graph_document(data, graph, moment))
             for process in made:

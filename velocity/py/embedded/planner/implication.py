@@ -73,7 +73,6 @@ class _Atom(NamedTuple):
     operator: str
     argument: Any
     nested: bool  # it is not a key of the filter itself, so a guard cannot refer to it
-    native_types: bool = True  # whether the values at the path may have them
 
 
 class Proof(NamedTuple):
@@ -83,11 +82,11 @@ class Proof(NamedTuple):
     general: bool
 
 
-def proof_of(where: Conditions, query: Conditions, native_types: bool) -> Proof | None:
+def proof_of(where: Conditions, query: Conditions) -> Proof | None:
     """Return why every match of `query` matches `where`, or None if that is not certain."""
     given = list(_atoms(query.terms))
     given += [_Atom(path, "$eq", value, True) for path, value in query.constants().items()]
-    return _proof(list(_atoms(where.terms, native_types)), given)
+    return _proof(list(_atoms(where.terms)), given)
 
 
 def implied_by(where: Conditions, query: Conditions) -> dict[str, Origin]:
@@ -107,12 +106,12 @@ def implied_by(where: Conditions, query: Conditions) -> dict[str, Origin]:
     return found
 
 
-def helpful_values(where: Conditions, native_types: bool) -> Iterator[tuple[str, str, Allowed]]:
+def helpful_values(where: Conditions) -> Iterator[tuple[str, str, Allowed]]:
     """Yield a path, an operator, and the arguments with which that implies a part of `where`."""
-    for atom in _atoms(where.terms, native_types):
+    for atom in _atoms(where.terms):
         if atom.path == "$or":
             for branch in atom.argument:
-                yield from helpful_values(conditions_of(branch), native_types)
+                yield from helpful_values(conditions_of(branch))
         elif atom.operator == "$ne" and (types := _comparable(atom.argument)):
             yield atom.path, "$ne", Allowed(types, among=frozenset([order_key(atom.argument)]))
         else:
@@ -143,7 +142,7 @@ def _proof_of_atom(wanted: _Atom, given: Sequence[_Atom]) -> Proof | None:
             return _fixed(atom)
     if wanted.path == "$or":
         for branch in wanted.argument:
-            if (proof := _proof(_atoms_of(branch, wanted.native_types), given)) is not None:
+            if (proof := _proof(_atoms_of(branch), given)) is not None:
                 return proof
     for atom in given:
         if atom.path == "$or" and all(
@@ -159,23 +158,23 @@ def _fixed(atom: _Atom) -> Proof:
     return Proof([Guard(atom.path, each, None) for each in operators], not atom.nested)
 
 
-def _atoms_of(filter: Mapping[str, Any], native_types: bool = True) -> list[_Atom]:
-    return list(_atoms(conditions_of(filter).terms, native_types))
+def _atoms_of(filter: Mapping[str, Any]) -> list[_Atom]:
+    return list(_atoms(conditions_of(filter).terms))
 
 
-def _atoms(terms: Sequence[Term], native_types: bool = True) -> Iterator[_Atom]:
+def _atoms(terms: Sequence[Term]) -> Iterator[_Atom]:
     for name, condition, nested in terms:
         if name.startswith("$") or not _has_operators(condition):
-            yield _Atom(name, "$eq", condition, nested, native_types)
+            yield _Atom(name, "$eq", condition, nested)
             continue
         for operator, argument in condition.items():
             if operator == "$regex":
                 pattern = {
                     key: condition[key] for key in (operator, "$options") if key in condition
                 }
-                yield _Atom(name, operator, pattern, nested, native_types)
+                yield _Atom(name, operator, pattern, nested)
             elif operator != "$options":
-                yield _Atom(name, operator, argument, nested, native_types)
+                yield _Atom(name, operator, argument, nested)
 
 
 def _has_operators(condition: Any) -> bool:
@@ -200,7 +199,7 @@ def _arguments(wanted: _Atom, operator: str, types: tuple[type, ...]) -> Allowed
     if wanted.operator == "$exists":
         return NOT_NULL if argument else None
     if wanted.operator == "$type":
-        bits = _accepted_types(wanted)
+        bits = type_bits(wanted.argument)
         return Allowed(tuple(kind for kind in _CLASSES if not type_bits(_CLASSES[kind]) & ~bits))
     if wanted.operator in ("$eq", "$in") and is_equality:
         values = argument if wanted.operator == "$in" else [argument]
@@ -213,11 +212,6 @@ def _arguments(wanted: _Atom, operator: str, types: tuple[type, ...]) -> Allowed
         included = wanted.operator == "$lte" or operator == "$lt"
         return Allowed(_comparable(argument), high=Bound(argument, included))
     return None
-
-
-def _accepted_types(wanted: _Atom) -> int:
-    """Return the bits of a $type. Without native types, "int" and "float" are all the numbers."""
-    return type_bits(wanted.argument) | (0 if wanted.native_types else type_bits("decimal"))
 
 
 def _comparable(value: Any) -> tuple[type, ...]:
@@ -251,7 +245,7 @@ def _follows(wanted: _Atom, atom: _Atom) -> bool:
         )
     if wanted.operator == "$type" and atom.operator in ("$type", "$regex"):
         bits = type_bits(atom.argument if atom.operator == "$type" else "string")
-        return not bits & ~_accepted_types(wanted)
+        return not bits & ~type_bits(wanted.argument)
     return False
 
 

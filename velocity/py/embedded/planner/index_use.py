@@ -34,12 +34,9 @@ Restriction = list[Limits]  # of leading fields: equalities, of which the last m
 class UsableIndex:
     """An index that a plan may use. `where` is the filter of a partial index."""
 
-    __slots__ = ("fields", "index", "native_types", "unique", "where")
+    __slots__ = ("fields", "index", "unique", "where")
 
-    def __init__(
-        self, index: Index | IdIndex, where: Conditions | None = None, native_types: bool = False
-    ) -> None:
-        self.native_types = native_types  # of its collection
+    def __init__(self, index: Index | IdIndex, where: Conditions | None = None) -> None:
         self.index, self.fields, self.unique, self.where = index, index.fields, index.unique, where
 
 

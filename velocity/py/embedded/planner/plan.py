@@ -239,7 +239,7 @@ class Planner:
         if where is not None:
             from velocity.py.embedded.planner.implication import implied_by, proof_of
 
-            if (proof := proof_of(where, conditions, index.native_types)) is None:
+            if (proof := proof_of(where, conditions)) is None:
                 return None
             implied = implied_by(where, conditions)
         elif not sort and index.fields[0][0] not in conditions.paths:

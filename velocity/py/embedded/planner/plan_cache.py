@@ -174,7 +174,7 @@ def _exclusions(index: UsableIndex, values: _Values) -> Iterator[CachedGuard]:
     from velocity.py.embedded.planner.implication import helpful_values
 
     assert index.where is not None
-    for path, operator, allowed in helpful_values(index.where, index.native_types):
+    for path, operator, allowed in helpful_values(index.where):
         for origin, value in values.values.items():
             if not origin or isinstance(value, re.Pattern):
                 continue

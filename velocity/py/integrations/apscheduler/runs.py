@@ -29,9 +29,7 @@ class Runs:
     def __init__(self, records: JobRecords, lease: float, rerun: bool) -> None:
         self._records, self._rerun, self.lease = records, rerun, lease
         name = f"{records.jobs.name}_runs"
-        self.queue = records.db.queue(
-            name, lease=lease, max_attempts=ATTEMPTS_MAX, keep=KEEP, native_types=False
-        )
+        self.queue = records.db.queue(name, lease=lease, max_attempts=ATTEMPTS_MAX, keep=KEEP)
         self._unfinished: dict[tuple[str, float], velocity.Job] = {}  # by job id and last time
         if rerun:  # the listener outlives a shutdown, as runs do
             ends = EVENT_JOB_ERROR | EVENT_JOB_EXECUTED | EVENT_JOB_MISSED

@@ -64,9 +64,7 @@ class Broker:
         self.db, self._pid = database(url_of(connection)), os.getpid()
         self.lease = options.get("lease", LEASE)
         self.max_attempts = options.get("max_attempts", MAX_ATTEMPTS)
-        self.messages = self.db.queue(
-            MESSAGES, lease=self.lease, max_attempts=self.max_attempts, native_types=False
-        )
+        self.messages = self.db.queue(MESSAGES, lease=self.lease, max_attempts=self.max_attempts)
         self.unlimited_messages = self.db.queue(MESSAGES, lease=self.lease, max_attempts=None)
         self.queue_order = _queue_order(options.get("queue_order_strategy") or STRATEGIES[0])
         self.revocations = Revocations(self.db)

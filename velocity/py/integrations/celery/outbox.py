@@ -34,7 +34,7 @@ class Outbox:
 
     def enqueue(self, tx: velocity.Transaction) -> None:
         for job in self.jobs:
-            tx.enqueue(self.db.queue(MESSAGES, native_types=False), **job)
+            tx.enqueue(self.db.queue(MESSAGES), **job)
 
 
 def publish(db: velocity.VelocityDB, messages: velocity.Queue, job: dict[str, Any]) -> None:

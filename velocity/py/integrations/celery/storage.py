@@ -22,9 +22,7 @@ def collection(db: velocity.VelocityDB, name: str) -> velocity.Collection:
     try:
         return db.collection(name)
     except velocity.NotFoundError:
-        db.create_collection(
-            name, consistency="strong", if_not_exists=True, shard=False, native_types=False
-        )
+        db.create_collection(name, consistency="strong", if_not_exists=True, shard=False)
         return db.collection(name)
 
 

@@ -44,7 +44,7 @@ class TaskBackend(BaseTaskBackend):  # type: ignore[misc]
         options = DEFAULTS | dict(self.options)
         self._url = checked_url(f"{setting}['url']", options.pop("url"))
         self._collection = options.pop("collection") or f"django_tasks_{alias}"
-        self._queue_options = options | {"native_types": False}
+        self._queue_options = options
         self._opened: tuple[velocity.VelocityDB, velocity.Queue] | None = None
 
     @property

@@ -93,9 +93,7 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
     def queue(self) -> velocity.Queue:
         """The queue of the pending, scheduled and running tasks, and of the dead jobs."""
         name = f"{self._prefix}_queue"
-        queue = self.db.queue(
-            name, lease=self.lease, max_attempts=self._max_attempts, native_types=False
-        )
+        queue = self.db.queue(name, lease=self.lease, max_attempts=self._max_attempts)
         # Workers need these, and could not create them once the tasks have filled the database.
         with contextlib.suppress(*FULL, velocity.PermissionDeniedError, velocity.ReadOnlyError):
             _ = self._data, self._counters

@@ -9,7 +9,6 @@ from velocity.py.language.aggregate.registry import Database
 from velocity.py.language.expressions.values import MISSING, Fields, leaves
 from velocity.py.language.id_field import ID
 from velocity.py.language.operators.paths import list_position
-from velocity.py.values.native import has_native
 from velocity.py.values.ordering import order_key
 from velocity.py.values.sorting import in_order
 
@@ -132,7 +131,7 @@ class EqualityJoin:
         )
         if not all(map(self._keys.can_look_up, values)):
             return None
-        if self._database.has_native and not are_operands(self._database, self._name, values):
+        if not self._database.are_operands(self._name, values):
             return None
         found = self._database.matching(self._name, {self._keys.path: {"$in": values}})
         if found is None:
@@ -140,11 +139,6 @@ class EqualityJoin:
         count, documents = found
         self._budget -= max(INDEX_LOOKUP_COST, count)
         return documents
-
-
-def are_operands(database: Database, name: str, values: list[Any]) -> bool:
-    """Whether a filter of a collection accepts these local values as they are."""
-    return database.native_types(name) or not has_native(values)
 
 
 class _HashTable:

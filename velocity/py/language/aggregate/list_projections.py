@@ -33,7 +33,7 @@ def changed_list(context: Context, spec: Any) -> Callable[[Any], Any] | None:
     if not isinstance(spec, Mapping) or list(spec) != ["$elemMatch"]:
         return None
     try:
-        matches = Filter({"item": spec}, context.compiler.native_types).matches
+        matches = Filter({"item": spec}).matches
     except QueryError as error:
         context.fail(error)
 
@@ -79,7 +79,7 @@ def first_found(context: Context, pairs: Pairs) -> tuple[Callable[[Fields], Fiel
         context.fail(f"a projection can have only one positional $, got a second in {more[0]!r}")
     if not context.found_by:
         context.fail(f"the positional $ in {path!r} requires a filter on that list")
-    matched, parts = Matched(context.found_by, context.compiler.native_types), path.split(".")[:-1]
+    matched, parts = Matched(context.found_by), path.split(".")[:-1]
 
     def cut(document: Fields) -> Fields:
         position = matched.position(document, parts)

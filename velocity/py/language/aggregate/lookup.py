@@ -85,7 +85,7 @@ def _union(context: Context, spec: Any) -> Stage:
     assert database is not None  # this stage is not allowed in updates
     if "coll" in spec:
         name = other_collection(context, spec["coll"], "coll")
-    inner = context.querying(name).at("pipeline")._replace(within="$unionWith")
+    inner = context.at("pipeline")._replace(within="$unionWith")
     stages = compile_stages(inner, spec.get("pipeline", []))
 
     def union(documents: Iterable[Fields]) -> Iterator[Fields]:
@@ -126,7 +126,7 @@ class Lookup:
         self._outer = context.scope
         self._let = self._variables(context, fields.get("let", {}))
         self._scope: dict[str, Any] = {}
-        inner = context.querying(self._name).at("pipeline")
+        inner = context.at("pipeline")
         inner = inner._replace(
             compiler=inner.compiler.with_variables(*self._let),
             scope=self._scope,
@@ -257,10 +257,10 @@ class GraphLookup:
         assert context.database is not None  # this stage is not allowed in updates
         self._database = context.database
         self._name = other_collection(context, fields["from"], "from")
-        inner = context.querying(self._name).at("restrictSearchWithMatch")
+        inner = context.at("restrictSearchWithMatch")
         restriction = checked_mapping(inner.location, fields.get(more[2], {}), "a filter")
         try:
-            self._matches = Filter(restriction, inner.compiler.native_types).matches
+            self._matches = Filter(restriction).matches
         except QueryError as error:
             inner.fail(error)
 

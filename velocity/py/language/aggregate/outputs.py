@@ -93,7 +93,6 @@ def _out(context: Context, spec: Any) -> Stage:
                     f"two documents have the id {id!r}. Remove _id with $unset to generate new ids"
                 )
             contents[id] = fields
-        database.check_storable(name, contents.values())
         collection = database.target(name)
         check()
         if collection is not None:
@@ -215,7 +214,7 @@ class Merge:
         let = checked_mapping(inner.location, fields.get("let", {}), "a dict of expressions")
         variables = {inner.variable(name): inner.expression(value) for name, value in let.items()}
         when_matched = fields.get("whenMatched", "merge")
-        self._change = _when_matched(context.querying(), when_matched, variables)
+        self._change = _when_matched(context, when_matched, variables)
         self._takes_any_match = self._is_by_id or when_matched in ("keepExisting", "fail")
         self._when_not_matched = fields.get("whenNotMatched", "insert")
         if self._when_not_matched not in _WHEN_NOT_MATCHED:
@@ -265,8 +264,6 @@ class Merge:
             is_own = self._is_by_id and "_id" in row
             key, filter = (own_id, {"_id": own_id}) if is_own else self._target_filter(row)
             if key not in ids:
-                if not is_own:
-                    database.check_storable(self._name, [filter])
                 found = None if collection is None else self._match(collection, filter)
                 if found is not None and found.id in written and found.id not in stored:
                     raise document_exists(self._name, found.id)  # an earlier row has inserted it
@@ -282,7 +279,6 @@ class Merge:
                 if own_id in written or own_id in stored:
                     raise document_exists(self._name, own_id)
                 ids[key], written[own_id] = own_id, new
-        database.check_storable(self._name, written.values())
         return merged
 
     def _match(self, collection: Target, filter: Fields) -> Document | None:

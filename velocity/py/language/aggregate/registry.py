@@ -45,15 +45,8 @@ class Target(Protocol):
 class Database(Protocol):
     """Access to other collections, for the stages that need it."""
 
-    @property
-    def has_native(self) -> bool:
-        """Whether the source, or a collection that was checked so far, has native types."""
-
-    def native_types(self, name: str) -> bool:
-        """Whether a checked collection has native types. A missing one is like the source."""
-
-    def check_storable(self, name: str, documents: Iterable[Fields]) -> None:
-        """Raise SchemaError for values of native types, unless the collection has those."""
+    def are_operands(self, name: str, values: list[Any]) -> bool:
+        """Whether a filter of a checked collection may have these values."""
 
     def check(self, name: str) -> None:
         """Raise VelocityError if this is not a valid collection name."""
@@ -115,13 +108,6 @@ class Context(NamedTuple):
     def at(self, name: str) -> Context:
         return self._replace(compiler=self.compiler.at(name))
 
-    def querying(self, name: str = "") -> Context:
-        """Return the context for the operands of a checked collection, or of the current one."""
-        if self.database is None or not self.database.has_native:
-            return self
-        native_types = self.database.native_types(name) if name else self.compiler.native_types
-        return self._replace(compiler=self.compiler.with_native_input(native_types))
-
     def fail(self, reason: str | Exception) -> NoReturn:
         fail(self.location, reason)
 
@@ -175,7 +161,7 @@ def compile_stages(context: Context, stages: Any) -> list[Stage]:
     compiled: list[Stage] = []
     filter = None
     for position, spec in enumerate(stages):
-        inner = context.querying().at(f"stage {position}")._replace(found_by=filter)
+        inner = context.at(f"stage {position}")._replace(found_by=filter)
         if not isinstance(spec, Mapping) or len(spec) != 1:
             inner.fail(f"a stage must be a dict with exactly one key, got {spec!r:.80}")
         [(name, argument)] = spec.items()

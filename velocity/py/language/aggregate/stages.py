@@ -36,8 +36,6 @@ class Match:
         self.varies = type(spec) is Parameter
         self.filter = spec if self.varies else Parameter(spec)  # for pushdown
         self.self_contained = not context.compiler.variables  # independent of pipeline variables
-        is_mixed = context.compiler.native_input and not context.compiler.native_types
-        self._binds = is_mixed or not self.self_contained
         self._context = context
         self.compile()
 
@@ -46,8 +44,8 @@ class Match:
         context = self._context
         spec = checked_mapping(context.location, self.filter.value, "a filter")
         try:
-            bound = _with_variables(context, spec) if self._binds else spec
-            self._matches = Filter(bound, context.compiler.native_types).matches
+            bound = spec if self.self_contained else _with_variables(context, spec)
+            self._matches = Filter(bound).matches
         except QueryError as error:
             context.fail(error)
 
@@ -56,7 +54,7 @@ class Match:
 
 
 def _with_variables(context: Context, spec: Any) -> Any:
-    """Return the filter with each $expr compiled for the pipeline's variables and input."""
+    """Return the filter with each $expr compiled for the pipeline's variables."""
     if not isinstance(spec, Mapping):
         return spec
     changed = dict(spec)

@@ -264,7 +264,7 @@ def _curve(
                 value = since_epoch(value) / _MILLISECOND
             if is_numeric(value):
                 found.append((_distance(context, sort_values[0], sort_value), value))
-        if context.compiler.native_input and has_native(found):
+        if has_native(found):
             return [
                 (calculate(context.location, CONTEXT.divide, x, size or 1), y)
                 for x, y in checked(found)
@@ -322,8 +322,7 @@ def _covariance(name: str, description: str, correction: int) -> None:
                 (left(each, context.scope), right(each, context.scope))
                 for each in checked(partition.documents[start:end])
             ]
-            if context.compiler.native_input:
-                pairs = [(inexact(a), inexact(b)) for a, b in checked(pairs)]
+            pairs = [(inexact(a), inexact(b)) for a, b in checked(pairs)]
             known = [(a, b) for a, b in checked(pairs) if is_number(a) and is_number(b)]
             if len(known) <= correction:
                 return None

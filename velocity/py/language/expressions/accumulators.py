@@ -86,8 +86,8 @@ _WITH_DECIMALS: dict[Any, type[DecimalSum]] = {Sum: DecimalSum, Average: Decimal
 
 
 def state_factory(compiler: Compiler, make: Callable[[], State]) -> Callable[[], State]:
-    """Return `make`, or its variant for decimals if the input may have any."""
-    if compiler.native_input and make in _WITH_DECIMALS:
+    """Return `make`, or its variant for decimals."""
+    if make in _WITH_DECIMALS:
         return partial(_WITH_DECIMALS[make], compiler.location)
     return make
 

@@ -32,41 +32,29 @@ _VARIABLE = re.compile(r"(?:[a-z]|[^\x00-\x7f])(?:\w|[^\x00-\x7f])*")
 
 
 class Compiler:
-    """Compiles expressions. Tracks the location for error messages and the variables in scope.
+    """Compiles expressions. Tracks the location for error messages and the variables in scope."""
 
-    Attributes:
-        native_types: Whether the queried collection has them, so that operands may too.
-        native_input: Whether documents or variables may have them, if only through a join.
-    """
-
-    __slots__ = ("location", "native_input", "native_types", "now", "variables")
+    __slots__ = ("location", "now", "variables")
 
     def __init__(
         self,
         location: str,
         variables: Iterable[str] = (),
         now: datetime | None = None,
-        native_types: bool = False,
-        native_input: bool = False,
     ) -> None:
         self.location = location
         self.variables = frozenset(variables)
         self.now = clock.now() if now is None else now
-        self.native_types, self.native_input = native_types, native_types or native_input
 
     def at(self, name: str) -> Compiler:
         """Return a compiler for a nested location."""
         location = f"{self.location}: {name}" if self.location else name
-        return Compiler(location, self.variables, self.now, self.native_types, self.native_input)
+        return Compiler(location, self.variables, self.now)
 
     def with_variables(self, *names: str) -> Compiler:
         """Return a compiler with additional variables in scope."""
         variables = self.variables.union(names)
-        return Compiler(self.location, variables, self.now, self.native_types, self.native_input)
-
-    def with_native_input(self, native_types: bool) -> Compiler:
-        """Return a compiler for a part of a pipeline that reads a collection with native types."""
-        return Compiler(self.location, self.variables, self.now, native_types, True)
+        return Compiler(self.location, variables, self.now)
 
     def fail(self, reason: str | Exception) -> NoReturn:
         fail(self.location, reason)
@@ -93,15 +81,15 @@ class Compiler:
         """Compile a literal."""
         if not isinstance(value, re.Pattern):
             try:
-                order_key(value, False, self.native_types)
+                order_key(value)
             except SchemaError as error:
                 self.fail(error)
         own = copied(value)
         return lambda _document, _scope: own
 
     def is_number(self, operand: Any) -> bool:
-        """Whether an option is a number of the queried collection."""
-        if self.native_types and is_decimal(operand):
+        """Whether an option is a number."""
+        if is_decimal(operand):
             self.constant(operand)  # validates it
             return True
         return is_number(operand)

@@ -232,15 +232,14 @@ def _formatted(location: str, change: Callable[[str, Any], Any], value: Any, for
     return change(location, value)
 
 
-def _target(location: str, to: Any, native_types: bool) -> Callable[[str, Any], Any]:
+def _target(location: str, to: Any) -> Callable[[str, Any], Any]:
     name = to.get("type") if isinstance(to, dict) else to
     if name in _NO_TARGETS:
         return lambda location, value: _fail_conversion(location, value, f"type {name!r}")
     if isinstance(name, bool) or not isinstance(name, (str, int, float)) or name not in _TARGETS:
         known = [name for name in _TARGETS if isinstance(name, str)]
         fail(location, unknown_name("target type", name, known))
-    change = _TARGETS[name]
-    return _to_float if change is _to_decimal and not native_types else change
+    return _TARGETS[name]
 
 
 @form("$convert", "{input, to, format?, onError?, onNull?}")
@@ -261,7 +260,7 @@ def convert(compiler: Compiler, argument: Any) -> Expression:
         format = "base64" if is_nullish(format) else format
         if is_nullish(target):
             return None
-        change = _target(location, target, compiler.native_types)
+        change = _target(location, target)
         if not isinstance(format, str) or format not in _FORMATS:
             fail(location, unknown_name("format", format, _FORMATS))
         try:
@@ -276,7 +275,7 @@ def convert(compiler: Compiler, argument: Any) -> Expression:
 
 def _declare(name: str, target: str, description: str) -> None:
     def compile(compiler: Compiler, argument: Any) -> Expression:
-        change = _target(compiler.location, target, compiler.native_types)
+        change = _target(compiler.location, target)
         return of_one(change, compiler.location, compiler.arguments(argument, 1, 1)[0], True)
 
     compile.__doc__ = description

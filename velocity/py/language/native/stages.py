@@ -144,7 +144,7 @@ def _reshaping_program(stages: Sequence[Stage], now: datetime, joins: int) -> Na
 
 
 def _test(condition: Any) -> Filter:
-    test = Filter({"v": condition}, True)  # its stage has checked the types of the operands
+    test = Filter({"v": condition})
     if not tests_any_value(test):
         raise UnsupportedError
     return test

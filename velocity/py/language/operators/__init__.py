@@ -28,8 +28,8 @@ __all__ = ["Update", "has_operators"]
 
 
 class _Operator(NamedTuple):
-    # Validates the argument, with or without native types, and converts it for `apply`.
-    read: Callable[[Any, bool], Any] | None
+    # Validates the argument, and converts it for `apply`.
+    read: Callable[[Any], Any] | None
     apply: Callable[[Fields, list[str], Any], None]
     on_insert: bool = False  # applies only when an upsert inserts
 
@@ -53,7 +53,6 @@ class Update:
         operators: Mapping[str, Any],
         filter: Mapping[str, Any] | None = None,
         array_filters: Any = None,
-        native_types: bool = False,
     ) -> None:
         self._changes: list[_Change] = []
         self._ids: list[tuple[str, Any]] = []  # (operator, value) for assignments to _id
@@ -70,13 +69,13 @@ class Update:
                     touched.append((operator, argument))
                 if operator == "$currentDate":
                     argument = (argument, now)
-                self._changes.append(_read(operator, path, argument, native_types))
+                self._changes.append(_read(operator, path, argument))
         check_conflicts(touched)
         self._positional = any("$" in path for _, path in touched)
         if self._positional or array_filters is not None:
-            self._named = read_array_filters(array_filters, native_types)
+            self._named = read_array_filters(array_filters)
             check_names([change.parts for change in self._changes], self._named)
-            self._matched = None if filter is None else Matched(filter, native_types)
+            self._matched = None if filter is None else Matched(filter)
 
     @property
     def new_id(self) -> Any:
@@ -138,17 +137,17 @@ def _paths_of(operator: Any, paths: Any) -> list[tuple[str, Any]]:
     return list(paths.items())
 
 
-def _read(operator: str, path: str, argument: Any, native_types: bool) -> _Change:
+def _read(operator: str, path: str, argument: Any) -> _Change:
     read = _OPERATORS[operator].read
     if read is not None:
         try:
-            argument = read(argument, native_types)
+            argument = read(argument)
         except QueryError as error:
             raise QueryError.from_error(error, f"{operator} {path!r}: ") from None
     return _Change(operator, path, path.split("."), argument)
 
 
-def _read_current_date(argument: tuple[Any, datetime], _native_types: bool) -> datetime:
+def _read_current_date(argument: tuple[Any, datetime]) -> datetime:
     value, now = argument
     if value is True or value in ({"$type": "date"}, {"$type": "timestamp"}):
         return now
@@ -160,8 +159,8 @@ _OPERATORS = {
     "$unset": _Operator(None, values.unset),
     "$inc": _Operator(values.read_number, values.increment),
     "$mul": _Operator(values.read_number, values.multiply),
-    "$min": _Operator(values.read_bound, values.set_if_less),
-    "$max": _Operator(values.read_bound, values.set_if_greater),
+    "$min": _Operator(None, values.set_if_less),
+    "$max": _Operator(None, values.set_if_greater),
     "$rename": _Operator(None, values.rename),
     "$setOnInsert": _Operator(None, values.set_value, on_insert=True),
     "$push": _Operator(lists.read_push, lists.push),

@@ -61,7 +61,7 @@ class Push(NamedTuple):
     slice: int | None
 
 
-def read_push(argument: Any, _native_types: bool) -> Push:
+def read_push(argument: Any) -> Push:
     items = _each(argument, PUSH_MODIFIERS)
     if not has_operators(argument):
         return Push(items, None, None, None)
@@ -116,42 +116,41 @@ def push(root: Fields, parts: list[str], change: Push) -> None:
     store(container, parts[-1], items)
 
 
-def read_add_to_set(argument: Any, native_types: bool) -> tuple[list[Any], bool]:
-    return _each(argument, ("$each",)), native_types
+def read_add_to_set(argument: Any) -> list[Any]:
+    return _each(argument, ("$each",))
 
 
-def add_to_set(root: Fields, parts: list[str], argument: tuple[list[Any], bool]) -> None:
-    items, native_types = argument
+def add_to_set(root: Fields, parts: list[str], items: list[Any]) -> None:
     container = make_parent(root, parts)
     old = _list_at(container, parts[-1]) or []
     known = {order_key(item) for item in old}
     added = []
     for item in items:
-        key = order_key(item, False, native_types)
+        key = order_key(item)
         if key not in known:
             known.add(key)
             added.append(copied(item))
     store(container, parts[-1], [*old, *added])
 
 
-def read_pull(argument: Any, native_types: bool) -> Callable[[Any], bool]:
+def read_pull(argument: Any) -> Callable[[Any], bool]:
     """Parse $pull into a predicate: an element is removed if it matches the condition or value."""
     if isinstance(argument, re.Pattern) or (
         has_operators(argument) and BRANCHES.isdisjoint(argument)
     ):
-        compiled = Filter({"element": argument}, native_types)  # so lists match by element
+        compiled = Filter({"element": argument})  # so lists match by element
         return lambda item: compiled.matches({"element": item})
     if isinstance(argument, Mapping):
-        matches: Callable[[Any], bool] = Filter.of_value(argument, native_types).matches_value
+        matches: Callable[[Any], bool] = Filter.of_value(argument).matches_value
         return matches
-    key = order_key(argument, False, native_types)
+    key = order_key(argument)
     return lambda item: order_key(item) == key
 
 
-def read_pull_all(argument: Any, native_types: bool) -> Callable[[Any], bool]:
+def read_pull_all(argument: Any) -> Callable[[Any], bool]:
     if not isinstance(argument, (list, tuple)):
         raise QueryError(f"expected a list of values, got {kind_of(argument)}")
-    keys = {order_key(item, False, native_types) for item in argument}
+    keys = {order_key(item) for item in argument}
     return lambda item: order_key(item) in keys
 
 
@@ -162,7 +161,7 @@ def pull(root: Fields, parts: list[str], should_remove: Callable[[Any], bool]) -
         store(container, parts[-1], [item for item in old if not should_remove(item)])
 
 
-def read_pop(argument: Any, _native_types: bool) -> int:
+def read_pop(argument: Any) -> int:
     if not isinstance(argument, (int, float)) or argument not in (1, -1) or argument is True:
         raise QueryError(f"expected 1 (last element) or -1 (first element), got {argument!r:.80}")
     return int(argument)

@@ -13,8 +13,8 @@ Condition = tuple[list[str], Any]  # a path and the condition on its value
 class Matched:
     """Resolves `$` for any number of documents that match one filter."""
 
-    def __init__(self, filter: Mapping[str, Any], native_types: bool) -> None:
-        self._filter, self._native_types = filter, native_types
+    def __init__(self, filter: Mapping[str, Any]) -> None:
+        self._filter = filter
         self._tests: dict[tuple[int, str], Filter | None] = {}  # by condition and path suffix
 
     def position(self, fields: Fields, path: list[str]) -> int | None:
@@ -25,7 +25,7 @@ class Matched:
         """
         found: int | None = None
         here = False
-        for parts, condition in _conditions(self._filter, fields, self._native_types):
+        for parts, condition in _conditions(self._filter, fields):
             at = self._first(fields, parts, condition)
             about = parts[: len(path)] == path
             if at is not None and (about or not here):
@@ -50,14 +50,14 @@ class Matched:
         path = ".".join(["item", *parts[depth:]])
         key = id(condition), path
         if key not in self._tests:
-            self._tests[key] = _element_filter(path, condition, self._native_types)
+            self._tests[key] = _element_filter(path, condition)
         test = self._tests[key]
         if test is None:
             return None
         return next((at for at, item in enumerate(items) if test.matches({"item": [item]})), None)
 
 
-def _element_filter(path: str, condition: Any, native_types: bool) -> Filter | None:
+def _element_filter(path: str, condition: Any) -> Filter | None:
     """Return a filter for the part of a condition that selects an element, or None.
 
     Negations apply to all elements, and the size of the list itself selects none.
@@ -72,19 +72,19 @@ def _element_filter(path: str, condition: Any, native_types: bool) -> Filter | N
         }
         if not condition:
             return None
-    return Filter({path: condition}, native_types)
+    return Filter({path: condition})
 
 
-def _conditions(filter: Mapping[str, Any], fields: Fields, native_types: bool) -> list[Condition]:
+def _conditions(filter: Mapping[str, Any], fields: Fields) -> list[Condition]:
     """Return the field conditions that hold for a document. $or uses its first matching branch."""
     found: list[Condition] = []
     for name, condition in filter.items():
         if name == "$and":
             for each in condition:
-                found += _conditions(each, fields, native_types)
+                found += _conditions(each, fields)
         elif name == "$or":
-            matching = (each for each in condition if Filter(each, native_types).matches(fields))
-            found += _conditions(next(matching, {}), fields, native_types)
+            matching = (each for each in condition if Filter(each).matches(fields))
+            found += _conditions(next(matching, {}), fields)
         elif not name.startswith("$"):
             parts = name.split(".")
             every = condition.get("$all", ()) if isinstance(condition, Mapping) else ()

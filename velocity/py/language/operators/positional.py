@@ -26,7 +26,7 @@ def name_in(part: str) -> str | None:
     return None if found is None else found[2]
 
 
-def read_array_filters(array_filters: Any, native_types: bool) -> dict[str, Filter]:
+def read_array_filters(array_filters: Any) -> dict[str, Filter]:
     """Compile the array filters, keyed by the name that their paths start with."""
     if array_filters is None:
         return {}
@@ -38,7 +38,7 @@ def read_array_filters(array_filters: Any, native_types: bool) -> dict[str, Filt
             name = _name_of(spec)
             if name in known:
                 raise QueryError(f"duplicate filter for the identifier {name!r}")
-            known[name] = Filter(spec, native_types)
+            known[name] = Filter(spec)
         except QueryError as error:
             raise QueryError.from_error(error, f"array_filters[{at}]: ") from None
     return known

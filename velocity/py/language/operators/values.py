@@ -52,8 +52,8 @@ def unset(root: Fields, parts: list[str], _value: Any) -> None:
         del container[last]
 
 
-def read_number(argument: Any, native_types: bool) -> Any:
-    if native_types and is_decimal(argument):
+def read_number(argument: Any) -> Any:
+    if is_decimal(argument):
         order_key(argument)  # raises SchemaError if it cannot be stored
     elif not is_number(argument):
         raise QueryError(f"expected a number, got {kind_of(argument)}")
@@ -96,7 +96,7 @@ def multiply(root: Fields, parts: list[str], factor: Any) -> None:
     _calculate(root, parts, 0.0 if isinstance(factor, float) else multiplied(0), multiplied)
 
 
-def read_bits(argument: Any, _native_types: bool) -> list[tuple[Callable[[int, int], int], int]]:
+def read_bits(argument: Any) -> list[tuple[Callable[[int, int], int], int]]:
     """Parse {and: int, or: int, xor: int} into (function, operand) steps."""
     if not isinstance(argument, Mapping) or not argument:
         raise QueryError(f"expected a dict with 'and', 'or' or 'xor', got {argument!r:.80}")
@@ -119,18 +119,13 @@ def change_bits(root: Fields, parts: list[str], steps: Any) -> None:
     _calculate(root, parts, changed(0), changed)
 
 
-def read_bound(argument: Any, native_types: bool) -> tuple[Any, bool]:
-    return argument, native_types
-
-
 def _set_if(
-    root: Fields, parts: list[str], bound: Any, better: Callable[[bytes, bytes], bool]
+    root: Fields, parts: list[str], value: Any, better: Callable[[bytes, bytes], bool]
 ) -> None:
     """Set the value if the field is absent, or if better(new, old) holds for their order keys."""
-    value, native_types = bound
     container = make_parent(root, parts)
     old = child(container, parts[-1])
-    if old is ABSENT or better(order_key(value, False, native_types), order_key(old)):
+    if old is ABSENT or better(order_key(value), order_key(old)):
         store(container, parts[-1], copied(value))
 
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 
 from velocity.py.embedded.indexes import definition_of
-from velocity.py.embedded.metadata import Metadata, has_native_types, pack_definition, unpack
+from velocity.py.embedded.metadata import Metadata, is_legacy, pack_definition, unpack
 from velocity.py.external.pending import PENDING, metadata_of
 from velocity.py.external.primitives import CatalogEntry
 from velocity.py.mongodb.definitions.indexes import StoredIndex, identity, stored_index
@@ -63,8 +63,8 @@ class Definition:
         return self.generation + bool(self.replacement)
 
     @cached_property
-    def native_types(self) -> bool:
-        return has_native_types(self.metadata)
+    def is_legacy(self) -> bool:
+        return is_legacy(self.metadata)
 
     @property
     def entry(self) -> CatalogEntry:

@@ -16,7 +16,7 @@ def state_fields(state: str) -> Stored:
 
 def live_fields(definition: Definition) -> Stored:
     """Return the entry of a live collection, in the oldest format that can hold it."""
-    has_types = definition.native_types or definition.replacement
+    has_types = not definition.is_legacy or definition.replacement
     return {
         "format": FORMAT_WITH_TYPES if has_types else FORMAT,
         **state_fields("live"),

@@ -19,9 +19,9 @@ from velocity.py.mongodb.layout import Stored
 _DEPTH_MAX = 100  # levels of BSON
 
 
-def translate_condition(spec: Any, native_types: bool) -> tuple[Stored, bool]:
+def translate_condition(spec: Any) -> tuple[Stored, bool]:
     """Return a query that matches at least what a $expr does, and whether it matches no more."""
-    translator = _Condition(native_types)
+    translator = _Condition()
     try:
         code = translator.term(spec).code
         bson.encode({"": code})
@@ -41,8 +41,8 @@ def _depth(code: Code) -> int:
 class _Condition(Translator):
     """Collects the guards, each after those of its operands."""
 
-    def __init__(self, native_types: bool) -> None:
-        super().__init__(OPERATORS, native_types)
+    def __init__(self) -> None:
+        super().__init__(OPERATORS)
         self.guards: list[Code] = []
 
     def guard(self, condition: Code, code: Code) -> Code:

@@ -98,8 +98,7 @@ def _clock(translator: Translator, time: Term, options: Stored) -> Code:
     if "timezone" in options:
         years = _ZONED_YEARS if "/" in options["timezone"] else _INNER_YEARS
         return _between(translator, count, *years)
-    count = op("mod", count, _NAIVE) if translator.native_types else count
-    return _between(translator, count, *_ALL_YEARS)
+    return _between(translator, op("mod", count, _NAIVE), *_ALL_YEARS)
 
 
 def _date(translator: Translator, time: Term, options: Stored) -> Code:
@@ -110,7 +109,7 @@ def _date(translator: Translator, time: Term, options: Stored) -> Code:
         date = _as_date(translator.let(lambda count: _floored(count, 1000), clock))
         if "date" in time.types:
             return date
-        marks = (_NAIVE, 0) if translator.native_types and "timezone" not in options else (0,)
+        marks = (0,) if "timezone" in options else (_NAIVE, 0)
         return {"$switch": {"branches": [_recent(code, each) for each in marks], "default": date}}
 
     return translator.let(converted, time.code)
@@ -140,8 +139,6 @@ def _microseconds(date: Code) -> Code:
 
 def _like(translator: Translator, time: Term, unit: str, clock: Code) -> Term:
     """Make a time of the class of another. Units below a day make a date a datetime."""
-    if not translator.native_types:
-        return Term(op("add", DatetimeMS(0), clock), _COMPUTED)
     mark = op("cond", _is_naive(time), DatetimeMS(_NAIVE), DatetimeMS(0))
     zone = None if unit in _LENGTHS else op("cond", _is_naive(time), time.zone, None)
     return Term(op("add", mark, clock), _COMPUTED, zone)
@@ -206,8 +203,6 @@ def _options(translator: Translator, argument: Mapping[str, Any]) -> Stored:
 
 
 def _same_class(translator: Translator, start: Term, end: Term, code: Code) -> Code:
-    if not translator.native_types:
-        return code
     are_alike = op("eq", _is_naive(start), _is_naive(end))
     return translator.guard(op("or", are_alike, is_null(start.code), is_null(end.code)), code)
 

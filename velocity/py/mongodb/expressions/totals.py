@@ -24,7 +24,7 @@ _ROWS_MAX = 10**11  # of a group
 
 def of_group(translator: Translator, name: str, term: Term, accumulate: Accumulate) -> Term:
     """Return the `sum` or `avg` of a term over the rows of a group."""
-    value, types = term.code, _types(translator, term.shape)
+    value, types = term.code, _types(term.shape)
     code = total = accumulate("$sum", value)
     if types == INTEGERS:
         code = translator.guard(has_type(total, "int", "long"), total)
@@ -43,7 +43,7 @@ def of_group(translator: Translator, name: str, term: Term, accumulate: Accumula
 
 def of_list(translator: Translator, name: str, items: Code, shape: Shape) -> Term:
     """Return the `sum` or `avg` of a list whose elements have a shape."""
-    types = _types(translator, shape) | {"double"}
+    types = _types(shape) | {"double"}
     numbers = filtered(items, op("isNumber", "$$this"))
 
     def summed(values: Code) -> Code:
@@ -58,8 +58,8 @@ def of_list(translator: Translator, name: str, items: Code, shape: Shape) -> Ter
     return Term(code, Shape(types)) if name == "sum" else _mean(code, op("size", numbers), types)
 
 
-def _types(translator: Translator, shape: Shape) -> frozenset[str]:
-    return INTEGERS | shape.types & (NUMBERS if translator.native_types else {"double"})
+def _types(shape: Shape) -> frozenset[str]:
+    return INTEGERS | shape.types & NUMBERS
 
 
 def _mean(total: Code, count: Code, types: frozenset[str]) -> Term:

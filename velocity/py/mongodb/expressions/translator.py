@@ -58,12 +58,10 @@ class Translator:
         root: The shape of the current documents.
     """
 
-    def __init__(
-        self, operators: Mapping[str, Operator], native_types: bool, now: datetime | None = None
-    ) -> None:
-        self.root, self.native_types = DOCUMENT, native_types
+    def __init__(self, operators: Mapping[str, Operator], now: datetime | None = None) -> None:
+        self.root = DOCUMENT
         self._operators = operators
-        self._compiler = Compiler("", (), now, native_types)
+        self._compiler = Compiler("", (), now)
         self._variables: dict[str, Term] = {}
         self._numbers = itertools.count()
         self._depth = 0
@@ -145,7 +143,7 @@ class Translator:
 
     def typed(self, term: Term, types: Set[str], *, is_coerced: bool = False) -> Term:
         """Restrict an operand to some types or null. Unless it is coerced, MongoDB does that."""
-        allowed = term.types & types - (set() if self.native_types else {"decimal"})
+        allowed = term.types & types
         if not allowed or ("date" in term.types and term.types != allowed):
             raise UntranslatableError("an operand of this type")
         if not term.types <= types:

@@ -33,12 +33,10 @@ class Environment(NamedTuple):
     """The circumstances of a pipeline.
 
     Attributes:
-        native_types: Whether any of its collections has them.
         find: Returns another collection, or None if it does not exist.
         is_ordered: Whether the order of its output matters.
     """
 
-    native_types: bool
     now: datetime | None = None
     find: Callable[[str], Source | None] = lambda _name: None
     is_ordered: bool = True
@@ -78,8 +76,8 @@ class Plan:
         finish(self.flow, needed_fields(steps[self.length :]))
 
     def _translate(self, steps: Sequence[Step]) -> None:
-        native_types, now, find, is_ordered = self._environment
-        self.flow = Flow(self._query, Translator(OPERATORS, native_types, now), find)
+        now, find, is_ordered = self._environment
+        self.flow = Flow(self._query, Translator(OPERATORS, now), find)
         self.length = 0
         selection.start(self.flow, self._head)
         for at in range(len(steps)):

@@ -50,8 +50,7 @@ def match(flow: Flow, filter: Mapping[str, Any]) -> None:
         filter = {key: each for key, each in filter.items() if not _match_time(flow, key, each)}
     if any(root.field(key.partition(".")[0]).has_computed_times for key, _ in conditions(filter)):
         raise UntranslatableError("a filter of a computed time outside $expr")
-    native_types = flow.translator.native_types
-    flow.match(_exact(translate_filter(filter, native_types, condition=_condition(flow))))
+    flow.match(_exact(translate_filter(filter, condition=_condition(flow))))
     _fence_conditions(flow, filter)
 
 
@@ -86,7 +85,7 @@ def _fence_conditions(flow: Flow, filter: Mapping[str, Any]) -> None:
 
 
 def _condition(flow: Flow) -> Condition:
-    return lambda spec, _native_types: ({"$expr": flow.translator.term(spec).code}, True)
+    return lambda spec: ({"$expr": flow.translator.term(spec).code}, True)
 
 
 def _exact(translation: Translation) -> Stored:

@@ -41,7 +41,7 @@ def count(query: Query) -> int:
 
 
 def _rows(query: Query, steps: list[Step]) -> list[Fields] | None:
-    environment = Environment(query.source.definition.native_types, is_ordered=False)
+    environment = Environment(is_ordered=False)
     plan = Plan(query, steps, environment, len(steps))
     try:
         return None if plan.obstacle else plan.rows()

@@ -57,13 +57,12 @@ class Translation(NamedTuple):
 
 
 # Translates the argument of $expr for a collection with or without native types.
-Condition = Callable[[Any, bool], tuple[Stored, bool]]
+Condition = Callable[[Any], tuple[Stored, bool]]
 
 
 class _Scope(NamedTuple):
-    """Whether the collection has native types, and the level of operators around a condition."""
+    """The level of operators around a condition."""
 
-    native_types: bool
     depth: int = 0
     condition: Condition | None = None
 
@@ -72,12 +71,12 @@ class _Scope(NamedTuple):
 
 
 def translate_filter(
-    filter: Mapping[str, Any], native_types: bool = False, *, condition: Condition | None = None
+    filter: Mapping[str, Any], *, condition: Condition | None = None
 ) -> Translation:
     """Translate a filter that our engine has accepted, and with `condition` also its $expr."""
-    scope = _Scope(native_types, condition=condition)
+    scope = _Scope(condition=condition)
     parts, room = [], SIZE_MAX
-    for part in _conditions(plain(filter, None, native_types), scope, False):
+    for part in _conditions(plain(filter), scope, False):
         size = len(bson.encode(part.query))
         if size <= room:
             room -= size
@@ -132,7 +131,7 @@ def _conditions(filter: Mapping[str, Any], scope: _Scope, in_element: bool) -> l
         elif not name.startswith("$"):
             parts += _field(name, condition, scope, in_element)
         elif name == "$expr" and scope.condition and not in_element:
-            parts.append(Translation(*scope.condition(condition, scope.native_types)))
+            parts.append(Translation(*scope.condition(condition)))
         elif name != "$comment":
             parts.append(_untranslated())
     return parts
@@ -235,7 +234,7 @@ def _time_ranges(path: str, condition: Any, scope: _Scope) -> dict[str, Stored]:
 
 def _clamped(name: str, value: Any, scope: _Scope) -> Stored | None:
     """Return both bounds of a comparison that would otherwise reach the other class of times."""
-    if not scope.native_types or not isinstance(value, date):
+    if not isinstance(value, date):
         return None
     bound = encode_value(_scalar(value))
     if name in ("$gt", "$gte") and bound < BETWEEN_TIMES:
@@ -353,10 +352,7 @@ def _regex(pattern: Any, options: Any) -> Translation:
 def _type(name: str, argument: Any, scope: _Scope) -> Translation:
     bits = type_bits(argument)
     types = stored_types(bits)
-    if scope.native_types:
-        exact = bits & type_bits(_TIME_TYPES) in (0, type_bits(_TIME_TYPES))
-    else:
-        exact = "timestamp" not in types or bool(bits & type_bits("time"))
+    exact = bits & type_bits(_TIME_TYPES) in (0, type_bits(_TIME_TYPES))
     return Translation({name: types}, exact)
 
 

@@ -37,17 +37,16 @@ def translate_for_indexes(
     condition: Condition = translate_condition,
 ) -> Translation:
     """Like `translate_filter`, for a collection's indexes."""
-    native_types = definition.native_types
-    query, exact = translation = translate_filter(filter, native_types, condition=condition)
-    if definition.indexes and (comparisons := list(_comparisons(filter, native_types))):
+    query, exact = translation = translate_filter(filter, condition=condition)
+    if definition.indexes and (comparisons := list(_comparisons(filter))):
         query["$and"] = [*query.get("$and", ()), *comparisons]
     if not definition.partial_paths or type(filter.get(ID)) is str:
         return translation
-    conditions = conditions_of(plain(filter, None, native_types))
+    conditions = conditions_of(plain(filter))
     usable = [
         (index, stored)
         for index, stored in definition.stored_indexes
-        if not index.where or proof_of(conditions_of(index.where), conditions, native_types)
+        if not index.where or proof_of(conditions_of(index.where), conditions)
     ]
     used = conditions.names().union(dict(order[:1]))
     has_access = ID in used or any(index.fields[0][0] in used for index, _ in usable)
@@ -59,16 +58,16 @@ def translate_for_indexes(
     return Translation(query, exact)
 
 
-def _comparisons(filter: Mapping[str, Any], native_types: bool) -> Iterator[Stored]:
+def _comparisons(filter: Mapping[str, Any]) -> Iterator[Stored]:
     """Yield the comparisons with constants that a $expr requires, in a form that has bounds."""
     for each in filter.get("$and", ()):
-        yield from _comparisons(each, native_types)
+        yield from _comparisons(each)
     if "$expr" not in filter:
         return
-    expression = plain({"$expr": filter["$expr"]}, None, native_types)
+    expression = plain({"$expr": filter["$expr"]})
     for path, limits in conditions_of(expression).paths.items():
         if limits.equal:
-            yield translate_filter({path: limits.equal[0]}, native_types).query
+            yield translate_filter({path: limits.equal[0]}).query
         for name, bound in (("$gte", limits.low), ("$lte", limits.high)):
             if bound and type(bound.value) in _ORDERED_ALIKE and not has_position(path):
                 operand = {"$literal": encode_value(bound.value)}

@@ -63,10 +63,10 @@ class Projection:
         if kept or not omitted:
             return cls(map(path_of, fields))
         names = (name for name in omitted if name[:1] != "-" and "." not in name)  # else ambiguous
-        return cls.of_fields(dict.fromkeys(names, 0), {}, False)
+        return cls.of_fields(dict.fromkeys(names, 0), {})
 
     @classmethod
-    def of_fields(cls, fields: Any, filter: Mapping[str, Any], native_types: bool) -> Projection:
+    def of_fields(cls, fields: Any, filter: Mapping[str, Any]) -> Projection:
         """Translate the valid `fields` of a query."""
         if fields is None or fields == {}:
             return cls()
@@ -80,11 +80,11 @@ class Projection:
         if pairs and excludes_fields(pairs):
             self._excluded = set()
         for text, spec in pairs:
-            self._add(text, spec, filter, native_types)
+            self._add(text, spec, filter)
         self._compile()
         return self
 
-    def _add(self, text: str, spec: Any, filter: Mapping[str, Any], native_types: bool) -> None:
+    def _add(self, text: str, spec: Any, filter: Mapping[str, Any]) -> None:
         path = path_of(text)
         is_complete = len(path) == text.count(".") + 1
         if text.endswith(".$"):
@@ -97,7 +97,7 @@ class Projection:
         elif is_slice(spec) and is_complete:
             self._lists[path] = _slice(spec["$slice"], len(path) == 1)
         elif isinstance(spec, Mapping) and list(spec) == ["$elemMatch"]:
-            query, exact = translate_filter({"list": spec}, native_types)
+            query, exact = translate_filter({"list": spec})
             if exact and "." not in text and is_complete and self._excluded is None:
                 self._lists[path] = query["list"]
             else:

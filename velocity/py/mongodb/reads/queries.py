@@ -74,8 +74,7 @@ class Query:
         limit: int | None = None,
         projection: Projection | None = None,
     ) -> None:
-        native_types = source.definition.native_types
-        self._compiled = Filter(filter, native_types=native_types)
+        self._compiled = Filter(filter)
         check_sort(order)
         self.source, self.filter, self.order = source, filter, up_to_id(order)
         self.skip = min(skip, _COUNT_MAX)

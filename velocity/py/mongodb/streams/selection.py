@@ -28,14 +28,12 @@ class Selection:
         key: Equal for equal queries.
     """
 
-    def __init__(
-        self, documents: Mapping[str, Any], removals: Mapping[str, Any], native_types: bool
-    ) -> None:
-        self._documents = Filter(documents, native_types)
-        self._removals = Filter(removals, native_types)
-        translated, self._is_exact = translate_filter(documents, native_types, condition=_condition)
+    def __init__(self, documents: Mapping[str, Any], removals: Mapping[str, Any]) -> None:
+        self._documents = Filter(documents)
+        self._removals = Filter(removals)
+        translated, self._is_exact = translate_filter(documents, condition=_condition)
         written = _within("fullDocument", translated)
-        removed = _within("documentKey", translate_filter(removals, native_types).query)
+        removed = _within("documentKey", translate_filter(removals).query)
         # MongoDB checks this in the oplog, before it looks up a document.
         by_id = {"documentKey._id": translated[ID]} if ID in translated else {}
         self.query: Stored = {}
@@ -67,9 +65,9 @@ def union(selections: Iterable[Selection], size_max: int) -> dict[bytes, Stored]
     return queries if all(queries.values()) and sum(map(len, queries)) <= size_max else None
 
 
-def _condition(spec: Any, native_types: bool) -> tuple[Stored, bool]:
+def _condition(spec: Any) -> tuple[Stored, bool]:
     """Translate a $expr for the document of an event. $$ROOT and $$NOW would have other values."""
-    query, exact = translate_condition(spec, native_types)
+    query, exact = translate_condition(spec)
     if not query or "$$" in repr(spec) or "$$ROOT" in repr(query):
         return {}, False
     bound = {"$let": {"vars": {"CURRENT": "$fullDocument"}, "in": query["$expr"]}}

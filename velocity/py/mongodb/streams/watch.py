@@ -50,12 +50,11 @@ class MongoWatch(Watch):
 
     def __init__(self, watched: _Watched, since: int | ChangeEvent | None) -> None:
         super().__init__(watched, watched.filter, since)
-        self._native_types = watched._native_types
 
     def _narrow(self, filters: Sequence[Mapping[str, Any]] = (), ids: Sequence[str] = ()) -> None:
         by_id = {ID: {"$in": list(ids)}}
         documents = {"$or": [*filters, by_id]} if filters else by_id
-        self._reader.reselect(Selection(documents, by_id, self._native_types))
+        self._reader.reselect(Selection(documents, by_id))
 
     def _notify(self, callback: Callable[[], None]) -> bool:
         self._reader.notify(callback)
@@ -82,17 +81,13 @@ class _Watched(NamedTuple):
     source: Source
     filter: Mapping[str, Any] | None
 
-    @property
-    def _native_types(self) -> bool:
-        return self.source.definition.native_types
-
     def _change_reader(
         self, since: int | None, position: int | None, filter: Any, make: MakeEvent
     ) -> MongoReader:
         source = self.source
-        compiled = None if filter is None else Filter(filter, native_types=self._native_types)
+        compiled = None if filter is None else Filter(filter)
         whole = self.filter or {}
-        selection = Selection(whole, removal_filter(whole), self._native_types)
+        selection = Selection(whole, removal_filter(whole))
         now = self.clock.current_sequence(source)  # a later drop is in the stream
         if since is not None and since > now:
             raise HistoryLostError(

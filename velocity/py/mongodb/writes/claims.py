@@ -48,7 +48,7 @@ def claim(
 ) -> Document | None:
     """Update the first match and return it, or return None if there is no match."""
     definition = writes.source.definition
-    query, sort = _exact_query(filter, order, definition.native_types), translate_sort(order)
+    query, sort = _exact_query(filter, order), translate_sort(order)
     selectors = Selectors(filter, array_filters)
     new_edit = partial(edits.operators, writes.rules, "-", update, ttl, selectors)
     edit = new_edit()
@@ -82,10 +82,10 @@ def take(
     return make_documents(found)[0]
 
 
-def _exact_query(filter: Mapping[str, Any], order: Sort, native_types: bool) -> Stored:
-    Filter(filter, native_types=native_types)  # these two raise QueryError
+def _exact_query(filter: Mapping[str, Any], order: Sort) -> Stored:
+    Filter(filter)  # these two raise QueryError
     check_sort(order)
-    query, exact = translate_filter(filter, native_types)
+    query, exact = translate_filter(filter)
     if not exact:
         raise Unsuitable
     return query

@@ -137,7 +137,7 @@ def _is_list(old: Any) -> Any:
 
 
 def _push(target: Target, argument: Any) -> Value:
-    items, position, sort_key, kept = read_push(argument, True)
+    items, position, sort_key, kept = read_push(argument)
     if sort_key or max(abs(position or 0), abs(kept or 0)) > LENGTH_MAX:
         raise Unsuitable  # MongoDB's sort is not stable
     old, added = elements(target.old), literal(target.fit(items))

@@ -35,7 +35,7 @@ class Rules:
         self._engine = stage.engine
         self._whole = stage.collection(f"{prefix}-whole", packed_definition(metadata))
         self._part = stage.collection(f"{prefix}-part", packed_definition(metadata | loose))
-        self._any = stage.collection(f"{prefix}-any", empty_definition(definition.native_types))
+        self._any = stage.collection(f"{prefix}-any", empty_definition(definition.is_legacy))
 
     def document(self, id: str, fields: Any, defaults: bool = True) -> dict[str, Any]:
         """Return a complete document as it would be stored. Raises SchemaError."""

@@ -152,7 +152,7 @@ class UniqueKeys:
 def _staged(stage: Stage, collection: Definition, records: Iterable[Record]) -> CollectionBase:
     """Stage records without a schema, indexes or expiry."""
     lasting = (each._replace(expires=0) for each in records)
-    return stage.collection(collection.name, empty_definition(collection.native_types), lasting)
+    return stage.collection(collection.name, empty_definition(), lasting)
 
 
 def holder_ids(source: Source, digests: Collection[bytes]) -> dict[bytes, str]:

@@ -117,7 +117,7 @@ class Translation:
         self.paths: list[list[str]] = []
         update = rules.plain(id, {"update": update})["update"]
         try:
-            Update(update, None, selectors.array_filters, rules.definition.native_types)
+            Update(update, None, selectors.array_filters)
         except QueryError:
             raise Unsuitable from None
         for operator, arguments in update.items():

@@ -42,7 +42,7 @@ class Comparison:
 
     def __init__(self, keeps_modified: bool) -> None:
         self._step = 1 if keeps_modified else 2  # over the creation, modification and expiry times
-        self._codec, self._uses = Codec(native_types=True), 0
+        self._codec, self._uses = Codec(), 0
 
     def difference(self, original: Document | None, copy: Document | None) -> str | None:
         """Describe how a copy differs, or return None if it is equal or about to expire."""
@@ -57,7 +57,7 @@ class Comparison:
             return "has a different creation, modification or expiry time"
         self._uses += 1
         if not self._uses % CODEC_USES:
-            self._codec = Codec(native_types=True)
+            self._codec = Codec()
         encode = self._codec.encode
         same = encode(original.to_dict()) == encode(copy.to_dict())
         return None if same else "has different fields"

@@ -58,7 +58,7 @@ class Page(NamedTuple):
 
 
 def _are_equal(one: list[Document], other: list[Document]) -> bool:
-    encode = Codec(native_types=True).encode
+    encode = Codec().encode
     try:
         return encode({"page": records_of(one)}) == encode({"page": records_of(other)})
     except SchemaError:  # a page may exceed the size or the depth of a document

@@ -18,7 +18,7 @@ class Spool:
 
     def __init__(self, file: IO[bytes]) -> None:
         """`file` is unbuffered, so that a full disk is noticed before the first batch is read."""
-        self._file, self._codec = file, Codec(native_types=True)
+        self._file, self._codec = file, Codec()
         self.documents = 0
 
     def add(self, batch: list[InputDocument]) -> None:

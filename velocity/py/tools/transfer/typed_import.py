@@ -54,11 +54,11 @@ def put_arrow(
 ) -> int:
     _check_auto_id(typed, auto_id)
     zone = columns.fixed_zone(timezone)
-    rows = columns.in_memory(typed.name, (), native_types=True)  # the model converts such values
+    rows = columns.in_memory(typed.name, ())
     count = columns.put_arrow(rows, data, id_field, auto_id, None)
     documents = _validated(_Model(typed, id_field), checked(Scan(rows, b"", None)), zone)
     with keyword_spelling():
-        validated = columns.in_memory(typed.name, documents, typed._native_types)
+        validated = columns.in_memory(typed.name, documents)
     put_in_chunks(target, Scan(validated, b"", None))
     return count
 

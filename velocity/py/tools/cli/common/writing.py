@@ -63,7 +63,7 @@ def collection_to_write(
                 "velocity migrate-types"
             )
         return collection
-    is_native = options.native_types or db._native_default
+    is_native = True
     if has_native(from_plain(values, document_wrappers(is_native))) and not is_native:
         raise InputError("dates and naive datetimes require --native-types")
     return db.create_collection(

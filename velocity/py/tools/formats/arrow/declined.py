@@ -36,7 +36,7 @@ class ConvertedStream:
     ) -> None:
         self._target = target
         self._zone = zone
-        self._native_types = target._native_types
+        self._native_types = not target._is_legacy
         try:
             self._source = pyarrow.RecordBatchReader.from_stream(_Capsule(capsule))
         except pyarrow.ArrowException as error:  # such as for the 128-bit integers of Polars
