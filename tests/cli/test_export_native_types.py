@@ -38,7 +38,7 @@ def run(tmp_path, monkeypatch, capsys):
     return run
 
 
-def store(rows):
+def store(rows, native_types=True):
     with velocity.open("source", native_types=native_types) as db:
         db.create_collection("c").put_many({f"k{n:03}": row for n, row in enumerate(rows)})
 
@@ -99,7 +99,7 @@ def test_schema_defaults_index_filters_and_the_filter_have_native_types(run):
     schema = velocity.Schema("c").add_field(
         "net", velocity.FieldType.DECIMAL, default=Decimal("0.00")
     )
-    with velocity.open("source") as db:
+    with velocity.open("source", native_types=True) as db:
         items = db.create_collection("c", schema)
         items.create_index("net", where={"net": {"$gt": ROW["net"]}})
         items.put_many({"a": {}, "b": {"net": 5}})

@@ -130,9 +130,10 @@ class Handle(PymongoRemedies, ABC):
         They would not equal the strings that it has in their place. The encoder checks documents.
         """
         if self._is_legacy and has_native(operands):
+            name = cast("Collection", self).name
             raise error(
-                f"collection {cast('Collection', self).name!r} is of an earlier release, and stores no "
-                "decimals, dates or naive datetimes",
+                f"collection {name!r} is of an earlier release, and stores no decimals, dates or "
+                "naive datetimes",
                 remedy="Convert it with migrate_types()",
             )
         return operands
