@@ -1,9 +1,9 @@
 """Argument checks and their errors. Each call checks an argument once."""
 
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any
+from typing import Any, Literal, TypedDict
 
-from velocity._core.errors import SchemaError
+from velocity._core.errors import ConfigError, SchemaError
 from velocity._core.foreign import Default, plain
 from velocity._core.limits import checked
 
@@ -21,6 +21,25 @@ class AnyTies(tuple[tuple[str, int], ...]):
 
     def __repr__(self) -> str:
         return repr(self.given)
+
+
+class Retired(TypedDict, total=False):
+    """The options that earlier manuals taught, and that have no effect."""
+
+    native_types: Literal[True] | None
+
+
+def check_retired(options: Mapping[str, Any], call: str) -> None:
+    for name, value in options.items():
+        if name not in Retired.__optional_keys__:
+            raise TypeError(f"{call}() got an unexpected keyword argument {name!r}")
+        if (flag := plain(value)) is False:
+            raise ConfigError(
+                "new collections and queues always store decimals, dates and naive datetimes",
+                remedy=f"Remove {name}=False",
+            )
+        if flag is not None and flag is not True:
+            raise ConfigError(f"{name} must be True or False, got {flag!r:.80}")
 
 
 def as_object(what: str, fields: Any, default: Default | None = None) -> Mapping[Any, Any]:

@@ -11,8 +11,10 @@ import os
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from enum import Enum
-from typing import TYPE_CHECKING, Any, Literal, TypedDict, Unpack
+from typing import TYPE_CHECKING, Any, Unpack
 
+from velocity._core.arguments import Retired as Retired
+from velocity._core.arguments import check_retired as check_retired
 from velocity._core.errors import ConfigError
 from velocity._core.foreign import plain
 from velocity._core.suggestions import similar, unknown_name_error
@@ -140,23 +142,6 @@ def _history_size(value: object) -> int:
 def _query_timeout(value: object) -> float | None:
     allowed = "a positive number of seconds, or None"
     return None if value is None else _number("query_timeout", value, math.inf, allowed)
-
-
-class Retired(TypedDict, total=False):
-    """The options that earlier manuals taught, and that have no effect."""
-
-    native_types: Literal[True] | None
-
-
-def check_retired(options: Mapping[str, Any], call: str) -> None:
-    for name, value in options.items():
-        if name not in Retired.__optional_keys__:
-            raise TypeError(f"{call}() got an unexpected keyword argument {name!r}")
-        if value is not None and not flag_setting(name, value):
-            raise ConfigError(
-                "new collections and queues always store decimals, dates and naive datetimes",
-                remedy=f"Remove {name}=False",
-            )
 
 
 def flag_setting(name: str, value: object) -> bool:
