@@ -54,7 +54,6 @@ def test_schema_of_a_model():
         "Schema('Sale', at NAIVE_TIME required, day DATE, price DECIMAL default Decimal('0.00'), "
         "took DECIMAL default Decimal('60'))"
     )
-    assert {each.type.name for each in Schema.from_model(Sale)} == {"STRING"}
 
 
 def test_a_computed_default_makes_a_field_required():

@@ -7,8 +7,9 @@ copy of it. Validation runs in the core (value/schema.h).
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from types import MappingProxyType
-from typing import Any, Self
+from typing import Any, Self, Unpack
 
+from velocity._core.arguments import Retired, check_retired
 from velocity._core.codec import Codec, SchemaCheck
 from velocity._core.errors import SchemaError
 from velocity._core.foreign import plain
@@ -255,8 +256,7 @@ class Schema:
         model: type,
         name: str | None = None,
         strict: bool = False,
-        *,
-        native_types: bool = False,
+        **retired: Unpack[Retired],
     ) -> Self:
         """Build a schema from the type annotations and defaults of a class.
 
@@ -269,16 +269,16 @@ class Schema:
             model: A dataclass, pydantic model, msgspec `Struct` or `TypedDict`.
             name: A label for the schema. Defaults to the name of the class.
             strict: Reject documents with fields that the class does not define.
-            native_types: Use the types `DECIMAL`, `DATE` and `NAIVE_TIME` in place of `STRING`, for
-                a collection with native types.
+            **retired: Options of earlier releases, which have no effect.
 
         Raises:
             SchemaError: The class or a field's type is not supported.
         """
         from velocity.py.schema.model_fields import model_fields
 
+        check_retired(retired, "from_model")
         schema = cls(getattr(model, "__name__", "") if name is None else name, strict)
-        for field_name, settings in model_fields(model, native_types):
+        for field_name, settings in model_fields(model):
             schema.add_field(field_name, **settings)
         return schema
 

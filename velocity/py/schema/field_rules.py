@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, Union, get_args, get_origin
 from velocity.py.schema.model_fields import declared_fields, hints_of, is_qualified, is_typed_dict
 from velocity.py.schema.models import Reader, value_reader
 from velocity.py.schema.places import Place
-from velocity.py.schema.stored import NON_NATIVE, codec_of, is_pydantic
+from velocity.py.schema.stored import NATIVE, codec_of, is_pydantic
 from velocity.py.values.equality import copied, values_equal
 
 COMPUTED = object()  # the default of a field whose factory may return any value
@@ -134,7 +134,7 @@ class FieldRule:
         They must not overwrite a value that may come from an attribute that is not stored, such as
         the hash of an excluded password.
         """
-        place = Place([self.kind], NON_NATIVE)
+        place = Place([self.kind], NATIVE)
         return place.has_computed and not place.has_unstored
 
     def walk(self, path: str) -> Iterator[tuple[FieldRule, str, FieldRule | None]]:

@@ -6,8 +6,7 @@ from enum import Enum
 class FieldType(str, Enum):  # noqa: UP042 (StrEnum would change `str`)
     """The type of a schema field.
 
-    A type can also be given by name, in any case: `"int"` or `"INT"`. The last three require a
-    collection with `native_types=True`.
+    A type can also be given by name, in any case: `"int"` or `"INT"`.
 
     Attributes:
         STRING: A `str`.

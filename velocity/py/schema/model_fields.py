@@ -11,8 +11,8 @@ from typing import Annotated, Any, Literal, NamedTuple, Union, get_args, get_ori
 
 from velocity._core.errors import SchemaError
 from velocity.py.schema.field_type import FieldType
-from velocity.py.schema.stored import NATIVE, codec_of, form_of, is_pydantic
-from velocity.py.schema.text_types import TEXT_TYPES, written
+from velocity.py.schema.stored import NATIVE, codec_of, is_pydantic
+from velocity.py.schema.text_types import TEXT_TYPES
 
 _SETTINGS = ("indexed", "unique", "fulltext", "required", "type")
 _QUALIFIERS = ("Final", "NotRequired", "ReadOnly", "Required")
@@ -52,7 +52,7 @@ class _Declared(NamedTuple):
     settings: Mapping[str, Any] = {}
 
 
-def model_fields(model: type, native_types: bool) -> Iterator[tuple[str, dict[str, Any]]]:
+def model_fields(model: type) -> Iterator[tuple[str, dict[str, Any]]]:
     """Yield each field's name and its add_field arguments. Raises SchemaError if unsupported."""
     try:
         declared = declared_fields(model)
@@ -63,19 +63,17 @@ def model_fields(model: type, native_types: bool) -> Iterator[tuple[str, dict[st
     for field in declared:
         settings = {key: value for key, value in field.settings.items() if key in _SETTINGS}
         optional = False
-        default = (NATIVE.encode if native_types else _plain)(_default_of(field))
+        default = NATIVE.encode(_default_of(field))
         if "type" not in settings:
             try:
-                settings["type"], optional = _type_of(field.name, field.hint, native_types)
+                settings["type"], optional = _type_of(field.name, field.hint)
             except SchemaError:
                 if dataclasses.is_dataclass(model) or not is_pydantic(model):
                     raise
                 settings["type"], optional = _json_type_of(model, field)
                 if default is not None:
-                    default = codec_of(model).dump_field(
-                        field.name, default, form_of(None, native_types)
-                    )
-            if native_types and settings["type"] is FieldType.TIME and _has_naive_default(field):
+                    default = codec_of(model).dump_field(field.name, default, NATIVE)
+            if settings["type"] is FieldType.TIME and _has_naive_default(field):
                 settings["type"] = FieldType.NAIVE_TIME
         if "required" not in settings:
             has_default = default is not None or field.default is None
@@ -180,53 +178,36 @@ def _has_naive_default(field: _Declared) -> bool:
     return field.factory in (datetime.now, datetime.today, datetime.utcnow)
 
 
-def _plain(value: Any) -> Any:
-    if dataclasses.is_dataclass(value) and not isinstance(value, type):
-        return dataclasses.asdict(
-            value, dict_factory=lambda pairs: {name: _plain(item) for name, item in pairs}
-        )
-    return written(value)
-
-
-def _type_of(name: str, hint: Any, native_types: bool) -> tuple[FieldType, bool]:
+def _type_of(name: str, hint: Any) -> tuple[FieldType, bool]:
     """Return the field type for a type hint, and whether the hint allows None."""
     if is_qualified(hint):
-        return _type_of(name, get_args(hint)[0], native_types)
+        return _type_of(name, get_args(hint)[0])
     if get_origin(hint) is Union:
-        kinds = [
-            _type_of(name, part, native_types)[0]
-            for part in get_args(hint)
-            if part is not type(None)
-        ]
+        kinds = [_type_of(name, part)[0] for part in get_args(hint) if part is not type(None)]
         return _one_of(name, hint, set(kinds)), type(None) in get_args(hint)
     if get_origin(hint) is Literal:
         values = get_args(hint)
-        kinds = [
-            _type_of(name, type(value), native_types)[0] for value in values if value is not None
-        ]
+        kinds = [_type_of(name, type(value))[0] for value in values if value is not None]
         return _one_of(name, hint, set(kinds)), None in values
     if hasattr(hint, "__supertype__"):  # a NewType
-        return _type_of(name, hint.__supertype__, native_types)
+        return _type_of(name, hint.__supertype__)
     plain = get_origin(hint) or hint
     if not isinstance(plain, type):
         raise _unknown(name, hint)
     if issubclass(plain, Enum) and not issubclass(plain, (str, int)):
-        kinds = [_type_of(name, type(member.value), native_types)[0] for member in plain]
+        kinds = [_type_of(name, type(member.value))[0] for member in plain]
         return _one_of(name, hint, set(kinds)), False
-    if (kind := _type_of_class(plain, native_types)) is None:
+    if (kind := _type_of_class(plain)) is None:
         raise _unknown(name, hint)
     return kind, False
 
 
-def _type_of_class(plain: type, native_types: bool) -> FieldType | None:
+def _type_of_class(plain: type) -> FieldType | None:
     """Return the field type for the instances of a class, or None if there is none."""
-    if native_types:
-        if plain.__name__ == "NaiveDatetime":
-            return FieldType.NAIVE_TIME
-        if (plain := unconstrained(plain)) in _NATIVE_TYPES:
-            return _NATIVE_TYPES[plain]
-    elif plain.__name__ == "AwareDatetime":
-        return FieldType.TIME
+    if plain.__name__ == "NaiveDatetime":
+        return FieldType.NAIVE_TIME
+    if (plain := unconstrained(plain)) in _NATIVE_TYPES:
+        return _NATIVE_TYPES[plain]
     for known, kind in _TYPES:
         if issubclass(plain, known):
             return kind

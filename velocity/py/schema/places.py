@@ -90,7 +90,7 @@ class Place:
         if name in self._fields:
             return self._fields[name]
         place = self._unwrapped
-        if self.form.native_types and str(name).isdecimal() and int(name) < len(self.positions):
+        if str(name).isdecimal() and int(name) < len(self.positions):
             return name, self.positions[int(name)]
         if self.element is not self:
             is_position = str(name).isdigit() or str(name).startswith("$")
@@ -164,11 +164,7 @@ class Place:
 
         A value of another type than the declared one is taken to be in that form, if it can be.
         """
-        if value is None:
-            return None
-        if self.form.native_types:
-            value = self.as_native(value)
-        return self._encoded(value)
+        return None if value is None else self._encoded(self.as_native(value))
 
     def _encoded(self, value: Any) -> Any:
         is_declared = self.declares(value)
@@ -181,7 +177,7 @@ class Place:
     @cached_property
     def native(self) -> tuple[type, ...]:
         """The classes that are stored natively here. A serializer may choose another form."""
-        declared = {*map(unconstrained, self.classes)} if self.form.native_types else ()
+        declared = {*map(unconstrained, self.classes)}
         return tuple(
             kind
             for kind, sample in _NATIVE_SAMPLES.items()
@@ -193,7 +189,7 @@ class Place:
         return type(made) is type(usual) and bool(made == usual)
 
     def as_native(self, value: Any) -> Any:
-        """Convert a number, a string or a date to the declared class, for native types."""
+        """Convert a number, a string or a date to the declared class."""
         kind, classes = type(value), self.classes
         if kind in classes:
             return value
@@ -381,7 +377,7 @@ class Place:
             if not hints or hints in outer:
                 continue
             below = [place.values, *([] if place.element is place else [place.element])]
-            below += place.positions if place.form.native_types else []
+            below += place.positions
             if place.names and hints not in models:
                 models.append(hints)
                 below += place.fields.values()
