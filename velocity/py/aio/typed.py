@@ -155,11 +155,6 @@ class AsyncTypedTransaction[T](AsyncTypedDocuments[TypedTransaction[T], T]):
     def _method(self, name: str) -> Callable[..., Any]:
         return partial(getattr(self._transaction, name), self._sync._name)
 
-    async def _forward(self, name: str, /, *args: Any, **kwargs: Any) -> Any:
-        result = await super()._forward(name, *args, **kwargs)
-        self._sync._check_not_migrated()
-        return result
-
     async def contains(self, id: Id) -> bool:
         """Return True if the document exists. See `Transaction.contains`."""
         return bool(await self._forward("contains", id))

@@ -201,7 +201,6 @@ class CollectionEntries:
         self.by_name: dict[str, CollectionEntry] = {}
         # The entries' handles that need no new lookup. The core reads this dict.
         self.handles: dict[str, Collection] = {}
-        self._bindings: dict[str, Any] = {}  # the last of each collection
         self.lock = native_lock()  # never held across a call
         self._is_closed = False
 
@@ -238,13 +237,10 @@ class CollectionEntries:
                 entry = self.by_name.get(name)
                 if entry is not None and entry.is_for(handle):
                     if name not in self.handles or entry.handle._backend is not handle._backend:
-                        handle._bindings = self._bindings
                         self.handles[name] = entry.handle = handle
                     return entry.handle
                 if entry is not before:  # another thread changed it, and either may be older
                     continue
-                handle._bindings = self._bindings
-                self._bindings.pop(name, None)
                 self.by_name[name], self.handles[name] = CollectionEntry(handle), handle
             self.discard(name, before)
             return handle
@@ -261,7 +257,6 @@ class CollectionEntries:
             with self.lock:
                 if self.by_name.get(name) is entry:
                     del self.by_name[name]
-                    self._bindings.pop(name, None)
                     self.handles.pop(name, None)
             entry.close(partial(collection_dropped_error, name))
 

@@ -42,7 +42,6 @@ class Handle(PymongoRemedies, ABC):
 
     __slots__ = ()
     _backend: Backend
-    _bindings: dict[str, Any]  # those of the database, if it has returned this handle
     _sampler: Sampler  # set on first use
     _findings: Findings
     _check_paths, _checked_query = review_paths, reviewed_query  # for the core

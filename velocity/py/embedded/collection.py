@@ -53,7 +53,7 @@ _SIBLINGS_MAX = 16  # handles that one handle keeps for its pipelines
 class EmbeddedCollection(MatchWriter, EmbeddedQueries, Collection):  # type: ignore[misc]
     """A collection of an engine in this process."""
 
-    __slots__ = ("__weakref__", "_backend", "_bindings", "_sampler", "_siblings")
+    __slots__ = ("__weakref__", "_backend", "_sampler", "_siblings")
     _backend: EmbeddedBackend
     _siblings: dict[str, EmbeddedCollection]  # set on first use
 

@@ -13,12 +13,22 @@ from velocity.py.schema.field_rules import Certain, rule_of
 from velocity.py.schema.models import reader_of
 from velocity.py.schema.native import after_read, before_write
 from velocity.py.schema.places import Place, stored_names
-from velocity.py.schema.stored import Form, codec_of, form_of, is_pydantic
+from velocity.py.schema.stored import Form, as_strings, codec_of, form_of, is_pydantic
 from velocity.py.schema.validated import Declarations, ReadStored, ValidatedWrite
 from velocity.py.values.ids import new_id
 
 PARTIAL = -1  # the version of an instance that was read with `fields`
 PARTIAL_REVISION = "partial"  # its revision
+
+
+class _Ids:
+    """The place of an id field, whose values are stored as strings."""
+
+    def __init__(self, place: Place) -> None:
+        self.classes, self.decode, self._encode = place.classes, place.decode, place.encode
+
+    def encode(self, value: Any) -> Any:
+        return as_strings(self._encode(value))
 
 
 class Binding[T](BindingBase[T]):
@@ -37,18 +47,16 @@ class Binding[T](BindingBase[T]):
     ) -> None:
         self._read = reader_of(model)
         self.model, self.form = model, form
-        self._names = id_field, version_field, revision_field
         self.root = Place([model], form)
-        self.translations: Any = None  # see api/typed/translations.py
-        self._before_write = before_write(self.root) if form.native_types else None
-        if form.native_types and (restore := after_read(self.root)):
+        self.translations: dict[type, Any] = {}  # see api/typed/translations.py
+        self._before_write = before_write(self.root)
+        if restore := after_read(self.root):
             read = self._read
             self._read = lambda fields: read(restore(fields))
         self._may_be_scalar = is_pydantic(model) and codec_of(model).may_be_scalar
         self._find_specials(id_field, version_field, revision_field)
         self.root.names |= {name: name for each in self.specials for name in each.aliases}
-        ids = Place([model], form_of(form.default, False))  # an id is always text
-        self._id_place = ids.at(self.id.stored) if self.id else Place([], form)
+        self._id_place = _Ids(self.root.at(self.id.stored) if self.id else Place([], form))
         self._special_attributes = tuple(each.attribute for each in self.specials)
         self._has_aliases = self.root.has_aliases
         self._has_validators = self.root.has_validators
@@ -88,11 +96,7 @@ class Binding[T](BindingBase[T]):
         return fields
 
     def for_collection(self, collection: Any) -> Binding[T]:
-        """Return this binding in the form that a collection stores, with native types or not."""
-        if collection.native_types == self.form.native_types:
-            return self
-        form = form_of(self.form.default, collection.native_types)
-        return _binding(type(self), self.model, self._names, form)
+        return self
 
     def part(self, collection: str, document: Document) -> T:
         """Return the instance for some fields of a document. It must not pass as that version."""
@@ -165,15 +169,13 @@ class Binding[T](BindingBase[T]):
 def binding_of[T](
     model: type[T], names: tuple[Any, ...], default: Any, kind: Any = Binding
 ) -> Binding[T]:
-    """Return a binding of the class `kind`. Adapt it with `for_collection` before it is used."""
-    return _binding(kind, model, names, form_of(default, False))
+    """Return a binding of the class `kind`.
 
-
-def _binding(kind: Any, model: Any, names: tuple[Any, ...], form: Form) -> Binding[Any]:
-    """Bindings are cached, because applications may get a handle for each request."""
+    Bindings are cached, because applications may get a handle for each request.
+    """
     is_hashable = isinstance(model, type) and {*map(type, names)} <= {str, type(None)}
-    make = _cached if form.default is None and is_hashable else _cached.__wrapped__
-    return make(kind, model, *names, form)
+    make = _cached if default is None and is_hashable else _cached.__wrapped__
+    return make(kind, model, *names, form_of(default))
 
 
 @lru_cache(maxsize=512)

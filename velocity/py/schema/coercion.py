@@ -50,10 +50,9 @@ def _coerced_list(place: Place, value: Any, assigned: bool) -> Any:
 
 def _coerced_scalar(place: Place, value: Any, assigned: bool) -> Any:
     """Convert a value for a place that declares classes. One that it rejects is unchanged."""
-    if place.form.native_types:
-        value = place.as_native(value)
-        if type(value) is float and Decimal in place.native and not assigned:
-            return value  # an infinite bound
+    value = place.as_native(value)
+    if type(value) is float and Decimal in place.native and not assigned:
+        return value  # an infinite bound
     if place.declares(value) and (not assigned or len(set(place.classes)) > 1):
         return value
     for step in (_by_field, _by_type) if assigned else (_by_type, _by_field):

@@ -1,4 +1,4 @@
-"""A timedelta as decimal seconds, which is its stored form in a collection with native types."""
+"""A timedelta as decimal seconds, which is its stored form."""
 
 from datetime import timedelta
 from decimal import Decimal

@@ -1,4 +1,4 @@
-"""Finds and converts the fields of a model that a collection with native types stores natively."""
+"""Finds and converts the fields of a model that are stored as native values."""
 
 from collections.abc import Callable, Iterator
 from datetime import date, datetime, timedelta
@@ -23,7 +23,7 @@ def native_paths(root: Place) -> dict[str, str]:
 
     type_paths.py describes the result.
     """
-    return dict(_paths(Place(root.hints, NATIVE), "", []))
+    return dict(_paths(root, "", []))
 
 
 def _paths(place: Place, path: str, outer: list[tuple[Any, str]]) -> Iterator[tuple[str, str]]:

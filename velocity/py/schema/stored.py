@@ -1,8 +1,8 @@
 """The stored form of instances. Pydantic converts the values that have no form of our own.
 
 A value that documents support stays as it is, and those of text_types.py take their text form.
-With native types, a Decimal, date or naive datetime also stays, and a timedelta becomes seconds.
-Inside a pydantic model, any other value is stored as in the model's JSON mode.
+A timedelta becomes seconds. Inside a pydantic model, any other value is stored as in the model's
+JSON mode.
 """
 
 import dataclasses
@@ -63,11 +63,12 @@ class Form(Encoder):
 
     Attributes:
         default: The database's `default` function.
-        native_types: Whether the collection has native types.
     """
 
-    def __init__(self, default: Default | None, native_types: bool) -> None:
-        self.default, self.native_types = default, native_types
+    native_types = True
+
+    def __init__(self, default: Default | None) -> None:
+        self.default = default
 
     def in_pydantic(self, value: Any) -> Any:
         """Like `encode`, for a part of a pydantic model. Raises SchemaError for a secret."""
@@ -75,11 +76,7 @@ class Form(Encoder):
 
     def with_seconds(self, encoded: Any) -> Any:
         """Convert the timedeltas of a pydantic model, which stay until it has validated them."""
-        return NATIVE.encode(encoded) if self.native_types else encoded
-
-    def plain(self, value: Any) -> Any:
-        """Convert a value that belongs to no field."""
-        return self.encode(value) if self.native_types else plain(value, self.default or written)
+        return NATIVE.encode(encoded)
 
     def _encoder_of(self, value: Any) -> Attributes | Callable[[Any, Any], Any]:
         """Return the encoder for all values of this one's class."""
@@ -88,12 +85,10 @@ class Form(Encoder):
             return lambda value, json: self.encode(dict(value), json)
         if isinstance(value, (list, tuple, deque)):
             return self._sequence
-        if self.native_types and isinstance(value, (Decimal, date, re.Pattern)):
+        if isinstance(value, (Decimal, date, re.Pattern)):
             return lambda value, json: value
-        if self.native_types and isinstance(value, timedelta):
+        if isinstance(value, timedelta):
             return lambda value, json: seconds_of(value) if json is FOREIGN else value
-        if isinstance(value, datetime):
-            return _non_native_datetime
         if is_pydantic(kind):
             dump = codec_of(kind).dump
             return lambda value, json: self.with_seconds(dump(value, self))
@@ -148,18 +143,23 @@ class Form(Encoder):
         return json if is_given else _json_form(dict.fromkeys(fields), INFER)
 
 
-NON_NATIVE, NATIVE = Form(None, False), Form(None, True)
+NON_NATIVE = NATIVE = Form(None)
 
 
-def form_of(default: Default | None, native_types: bool) -> Form:
-    """Return a form. Those without a `default` are shared, and with them their encoders."""
-    if default is not None:
-        return Form(default, native_types)
-    return NATIVE if native_types else NON_NATIVE
+def form_of(default: Default | None, _: bool = True) -> Form:
+    """Return a form. The one without a `default` is shared, and with it its encoders."""
+    return NATIVE if default is None else Form(default)
 
 
-def _non_native_datetime(value: datetime, json: Any) -> Any:
-    return value.isoformat() if value.tzinfo is None and json is not FOREIGN else value
+def as_strings(encoded: Any) -> Any:
+    """Return a stored form with strings for its native values, as in ids and legacy collections."""
+    if type(encoded) is dict:
+        return {name: as_strings(each) for name, each in encoded.items()}
+    if type(encoded) is list:
+        return list(map(as_strings, encoded))
+    if isinstance(encoded, datetime) and encoded.tzinfo is None:
+        return encoded.isoformat()
+    return _json_form(encoded, INFER) if isinstance(encoded, timedelta) else written(encoded)
 
 
 def _json_form(value: Any, json: Any) -> Any:
@@ -301,7 +301,7 @@ class PydanticCodec:
 
             with suppress(TypeError, ValueError):
                 made = validator.validate_json(to_json(value), **self._validation)
-                if any(self.dump_field(name, made, form) == value for form in (NON_NATIVE, NATIVE)):
+                if value in (dumped := self.dump_field(name, made, NATIVE), as_strings(dumped)):
                     return made
         return validator.validate_python(value, strict=False, **self._validation)
 
@@ -400,9 +400,9 @@ class PydanticCodec:
 
     def _is_better(self, from_json: Any, from_python: Any, value: Any) -> bool:
         """Whether to prefer the result of JSON mode. It may have made a string of a datetime."""
-        if any(self._usual_form(from_json, form) == value for form in (NON_NATIVE, NATIVE)):
+        if value in (usual := self._usual_form(from_json, NATIVE), as_strings(usual)):
             return True
-        return is_stored_form(value) and self._usual_form(from_python, NON_NATIVE) != value
+        return is_stored_form(value) and as_strings(self._usual_form(from_python, NATIVE)) != value
 
     def _restores(self, value: Any, instance: Any) -> bool:
         try:

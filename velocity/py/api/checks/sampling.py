@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Callable, Iterator, Sequence
-from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, Literal
 
 from velocity._core.engine import WouldBlock
 from velocity._core.errors import QueryError
@@ -20,7 +20,6 @@ if TYPE_CHECKING:
     from velocity._core.document import Document
     from velocity.py.api.collection import Collection
     from velocity.py.schema.definition import Field
-    from velocity.py.schema.places import Place
 
 SAMPLE_MAX = 100  # documents
 SAMPLE_TIMEOUT = 1.0  # seconds
@@ -34,40 +33,19 @@ type Finding = Literal[False] | QueryError | Field | None
 INCONCLUSIVE: Final = False
 
 
-class Identity(NamedTuple):
-    """Distinguishes a collection from those that replace it."""
-
-    name: str
-    number: int
-    migrations: int
-
-
-class BoundModel(NamedTuple):
-    """The model with which a typed handle has used a collection."""
-
-    collection: Identity
-    root: Place
-
-
-def identity_of(collection: Collection) -> Identity:
-    return Identity(collection.name, collection._number, collection._migrations)
-
-
 class Sampler:
     """The findings for one collection. Concurrent calls may make the same check twice.
 
     Attributes:
         passed: The checks that have passed. The core reads the operands among them.
-        bindings: The last `BoundModel` of each of the database's collections, by name.
         by_model: The state of the checks of typed handles.
         parts: The latest partial reads of typed handles, by id (typed/origins.py).
     """
 
-    __slots__ = ("_findings", "_uses", "bindings", "by_model", "parts", "passed")
+    __slots__ = ("_findings", "_uses", "by_model", "parts", "passed")
 
-    def __init__(self, bindings: dict[str, BoundModel], passed: set[Check]) -> None:
+    def __init__(self, passed: set[Check]) -> None:
         self.passed = passed
-        self.bindings = bindings
         self.by_model: dict[Any, Any] = {}
         self.parts: OrderedDict[str, Any] = OrderedDict()
         self._findings: dict[Check, Finding] = {}
@@ -121,9 +99,7 @@ class Sampler:
 
 def sampler_of(collection: Collection) -> Sampler:
     if not hasattr(collection, "_sampler"):
-        collection._sampler = Sampler(
-            getattr(collection, "_bindings", {}), collection._findings.passed
-        )
+        collection._sampler = Sampler(collection._findings.passed)
     return collection._sampler
 
 

@@ -7,22 +7,14 @@ from contextlib import suppress
 from functools import wraps
 from typing import TYPE_CHECKING, Any
 
-from velocity._core.engine import (
-    WouldBlock,
-    check_paths,
-    checked_query,
-    doubtful_operands,
-    has_joins,
-)
+from velocity._core.engine import WouldBlock, check_paths, checked_query, doubtful_operands
 from velocity._core.errors import NotFoundError, SchemaError
 from velocity._core.usage import advisory
 from velocity.py.runtime.deferred import Deferred
 
 if TYPE_CHECKING:
     from velocity.py.api.checks import operand_checks, sampling, strict
-    from velocity.py.api.typed import joins
 else:
-    joins = Deferred(globals(), "velocity.py.api.typed.joins")
     operand_checks = Deferred(globals(), "velocity.py.api.checks.operand_checks")
     sampling = Deferred(globals(), "velocity.py.api.checks.sampling")
     strict = Deferred(globals(), "velocity.py.api.checks.strict")
@@ -59,11 +51,6 @@ def reviewed_query(handle: Any, query: Any, may_wait: bool) -> Any:
 
 
 def _checked_pipeline(handle: Any, stages: Sequence[Any], may_wait: bool) -> Any:
-    if has_joins(stages) and (bindings := getattr(handle, "_bindings", None)):
-        checks = []
-        with advisory():
-            checks = joins.open_checks(bindings, stages, not handle._is_legacy)
-        sampling.sampler_of(handle).review(handle, checks, may_wait)
     if isinstance(given := stages[0].get("$match"), Mapping):
         if (filter := checked_query(handle, given, may_wait)) is not given:
             return [{**stages[0], "$match": filter}, *stages[1:]]

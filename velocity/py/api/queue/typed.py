@@ -72,7 +72,7 @@ class TypedQueue[Body = Any](Queue[Body]):
 
     def __init__(self, binding: Binding[Body], *args: Any) -> None:
         super().__init__(*args)
-        self._binding = binding.for_collection(self._jobs)
+        self._binding = binding
 
     def _stored_body(self, body: Any) -> Any:
         return self._binding.fields(self.name, "", body, Declarations(), new=True)

@@ -111,7 +111,7 @@ def _reader(place: Place) -> Reader | None:
         read = value_reader(Union[tuple(place.hints)])  # noqa: UP007
     else:
         return None
-    restore = after_read(place) if place.form.native_types else None
+    restore = after_read(place)
     return read if restore is None else lambda stored: read(restore(stored))
 
 

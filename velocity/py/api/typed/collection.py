@@ -20,12 +20,7 @@ from functools import cache, partial
 from typing import TYPE_CHECKING, Any, Unpack, cast, overload
 
 from velocity._core.document import Document
-from velocity._core.engine import (
-    CASResult,
-    WouldBlock,
-    check_filtered_write,
-    check_write,
-)
+from velocity._core.engine import CASResult, check_filtered_write, check_write
 from velocity._core.errors import NOTHING_CHANGED, NotFoundError, SchemaError
 from velocity._core.foreign import TimeToLive
 from velocity._core.limits import within
@@ -54,7 +49,7 @@ from velocity.py.api.typed.documents import Id, TypedDocuments, TypedTransaction
 from velocity.py.api.typed.filters import stored_filter
 from velocity.py.api.typed.pipelines import selecting_id, stored_pipeline, stored_projection
 from velocity.py.api.typed.results import TypedChangeEvent, TypedSearchHit, TypedWatch
-from velocity.py.api.typed.unique import check_unique_index
+from velocity.py.api.typed.scope import require_equality
 from velocity.py.api.typed.validation import (
     REVALIDATION,
     Start,
@@ -81,9 +76,8 @@ from velocity.py.records.results import CASRequest
 from velocity.py.schema.binding import Binding
 from velocity.py.schema.native import native_paths
 from velocity.py.schema.places import Place
-from velocity.py.schema.type_paths import checked_types
+from velocity.py.schema.type_paths import ANY_FIELD, checked_types
 from velocity.py.schema.validated import Declarations
-from velocity.py.values.native import has_native
 
 if TYPE_CHECKING:
     from velocity.py.api.transactions.transaction import Transaction
@@ -222,12 +216,19 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         """Convert to native types, and return a new handle. See `Collection.migrate_types`.
 
         Args:
-            types: Stored paths and their types, in addition to those that the class declares.
+            types: Paths and their types, in addition to those that the class declares.
+
+        Raises:
+            QueryError: The class does not declare one of these paths.
         """
         return TypedCollection(self.untyped.migrate_types(self._new_types(types)), self._binding)
 
     def _new_types(self, more: Mapping[str, str] | None) -> dict[str, str]:
-        return native_paths(self._binding.root) | checked_types({} if more is None else more)
+        given = checked_types({} if more is None else more)
+        types = {self._binding.root.resolve(path)[0]: kind for path, kind in given.items()}
+        named = [path.partition(f".{ANY_FIELD}")[0] for path in types if path != ANY_FIELD]
+        self._checks.require_declared(paths.of_projection(named))
+        return native_paths(self._binding.root) | types
 
     def evolve(self, new_schema: Schema | Mapping[str, Any] | None) -> None:
         """Change the collection's schema. See `Collection.evolve`."""
@@ -263,11 +264,11 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         name: str | None = None,
     ) -> str:
         """Build an index on the stored values of fields. See `Collection.create_index`."""
-        where = stored_filter(self._scope, where, literal=True)
+        where = stored_filter(self._scope, where)
         signed = signed_fields(parse_fields(self._index_fields(fields)))
         self._checks.require_declared([*paths.of_projection(signed), *paths.of_filter(where)])
-        if unique:
-            check_unique_index(self._binding.root, signed, where)
+        for _, path, _ in paths.of_projection(signed) if unique else ():
+            require_equality("a unique index", path, self._scope.locate(path)[1])
         name = self.untyped.create_index(signed, unique, where, name)
         self._read_definition()
         return name
@@ -539,19 +540,9 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         return self._call("watch", convert, matching, start)
 
     def _pipeline(self, pipeline: Any) -> Any:
-        scope = self._scope
-        if has_native(pipeline):  # a joined collection may store these operands in another form
-            scope = dataclasses.replace(scope, is_native=self._is_native)
-        stages = stored_pipeline(scope, pipeline)
+        stages = stored_pipeline(self._scope, pipeline)
         self._review(self._checks.of_query(paths.of_pipeline(stages)))
         return stages
-
-    def _is_native(self, name: str) -> bool:
-        if self._direct is None:  # on an event loop
-            raise WouldBlock
-        with suppress(NotFoundError):
-            return self._direct._sibling(name).native_types
-        return self._binding.form.native_types
 
     def _path(self, path: Any) -> Any:
         return self._scope.locate(path)[0] if isinstance(path, str) else path
@@ -579,7 +570,7 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
 
     def _new_document(self, filter: Filter, change: Change) -> Document:
         """An upsert inserts the filter's values as they were given, and the type's defaults."""
-        seed = stored_filter(self._scope, filter or {}, literal=True)
+        seed = stored_filter(self._scope, filter or {})
         new = new_document(seed, change, self._binding.new_id)
         return Document(new.id, self._completed(new))
 
@@ -725,6 +716,11 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
     def _table(self, fields: Iterable[str] | None, filter: Filter) -> tuple[Any, Any]:
         names = stored_projection(self._scope, fields)
         self._check_paths(paths.of_projection(names))
+        if isinstance(names, list) and not any(str(each).startswith("-") for each in names):
+            for _, path, _ in paths.of_projection(names):
+                self._scope.below(self._scope.root).locate(path)
+        else:
+            self._scope.whole()
         if (id := self._binding.id) is not None:  # a table has the ids in the column `_id`
             names = selecting_id(names, id.aliases)
         return names, self._filter(filter)
@@ -784,6 +780,7 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         return self._call("export_file", int, path, filter=self._filter(filter), **options)
 
     def __arrow_c_stream__(self, requested_schema: Any = None) -> Any:
+        self._scope.whole()
         return self.untyped.__arrow_c_stream__(requested_schema)
 
 

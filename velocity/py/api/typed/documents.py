@@ -19,22 +19,18 @@ from velocity._core.engine import (
     check_update,
     checked_query,
 )
-from velocity._core.errors import (
-    DuplicateKeyError,
-    NotFoundError,
-    SchemaError,
-    collection_dropped_error,
-)
+from velocity._core.errors import DuplicateKeyError, NotFoundError, SchemaError
 from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.usage import PymongoRemedies, advisory, check_ids
 from velocity.py.api.checks import paths
 from velocity.py.api.checks.arguments import takes_keywords
-from velocity.py.api.checks.sampling import BoundModel, Check, identity_of, sampler_of
+from velocity.py.api.checks.sampling import Check, sampler_of
 from velocity.py.api.collection import Collection, Filter, Level, Objects
 from velocity.py.api.methods import DefinitionChanges, Timeout
 from velocity.py.api.typed import defaults, origins
 from velocity.py.api.typed.assignments import Assignments
 from velocity.py.api.typed.harmless import harmless_test
+from velocity.py.api.typed.legacy import LegacyScope
 from velocity.py.api.typed.pipelines import selecting_id, stored_projection
 from velocity.py.api.typed.query_checks import checks_of
 from velocity.py.api.typed.results import TypedCASResult, TypedResult, TypedScan
@@ -79,21 +75,19 @@ class TypedDocuments[T](PymongoRemedies):
     """
 
     def __init__(self, collection: Collection, binding: Binding[T], declared: Declarations) -> None:
-        name, binding = collection.name, binding.for_collection(collection)
+        name, kind = collection.name, LegacyScope if collection._is_legacy else Scope
         self.type = binding.model
         self._collection, self._name, self._binding = collection, name, binding
         self._declared = declared
         self._read_stored: ReadStored = collection.get  # the document that a write replaces
         self._assignments = Assignments(binding, declared)
-        self._scope = Scope(binding.root, binding.form, binding, source=(name, binding))
-        self._translations = translations_of(binding)
+        self._scope = kind(binding.root, binding.form, binding, source=(name, binding))
+        self._translations = translations_of(binding, kind)
         self._plain_sort: SortOrder = None  # the last that needed no translation and no check
         self._direct: Collection | None = None  # if set, `get` and `put` may skip `_call`
         self._convert: Callable[[Document], T] = instance_reader(collection, binding)
-        self._native_types = binding.form.native_types
         self._sampler = sampler_of(collection)
         self._may_wait = True  # False in the copies that run on an event loop
-        self._sampler.bindings[name] = BoundModel(identity_of(collection), binding.root)
         self._parts, self._has_id_field = self._sampler.parts, binding.id is not None
         self._marks_parts = bool(binding.version or binding.revision)
         self._rule = rule_of(binding.model)
@@ -503,7 +497,7 @@ class TypedDocuments[T](PymongoRemedies):
         matching, order = self._query(filter, sort)
         return self._call(
             "find",
-            partial(TypedResult._of, convert=convert),
+            partial(TypedResult._of, convert, self._scope),
             matching,
             sort=order,
             limit=limit,
@@ -577,23 +571,6 @@ class TypedTransaction[T](TypedDocuments[T]):
         if (old := self._transaction.get(self._name, request.key)) is not None and swap.holds(old):
             request = dataclasses.replace(request, value=validate(old, swap.write(old)[1]))
         return self._transaction.compare_and_swap(self._name, request, **options)
-
-    def _call[R](self, name: str, convert: Callable[[Any], R], /, *args: Any, **options: Any) -> R:
-        result = super()._call(name, convert, *args, **options)
-        self._check_not_migrated()
-        return result
-
-    def _steps[R](self, write: Callable[[], R]) -> R:
-        result = write()
-        self._check_not_migrated()
-        return result
-
-    def _check_not_migrated(self) -> None:
-        """A transaction finds a collection by name, so it could store strings after a migration."""
-        found = self._transaction._db._handles.get(self._name)
-        if found is not None and found.native_types != self._collection.native_types:
-            self._transaction.rollback()
-            raise collection_dropped_error(self._name, "migrated")
 
     def contains(self, id: Id) -> bool:
         """Return True if the document exists. See `Transaction.contains`."""

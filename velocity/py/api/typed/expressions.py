@@ -122,7 +122,7 @@ def _reference(scope: Scope, expression: str) -> Value:
     name, dot, path = expression[2:].partition(".")
     if name not in ("ROOT", "CURRENT"):
         scope = scope.below(scope.variables.get(name) or scope.unknown())
-    path, place = scope.locate(path) if dot else ("", scope.root)
+    path, place = scope.locate(path) if dot else ("", scope.whole())
     return Value(f"$${name}{dot}{path}", place)
 
 

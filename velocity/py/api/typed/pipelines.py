@@ -78,7 +78,7 @@ def _stage(scope: Scope, name: str, argument: Any) -> Step:
         return _WITH_OPTIONS[name](scope, argument) if is_object(argument) else (argument, scope)
     if _may_compare(name, argument):
         source = scope.of_collection(argument.get("from") if is_object(argument) else None)
-        for place in (scope.root, source.root, *scope.variables.values()):
+        for place in (scope.whole(), source.root, *scope.variables.values()):
             require_order(name, "$$ROOT", place)
         require_order(name, argument, place_of(argument, scope.form))
     return scope.plain(argument), scope
@@ -113,9 +113,7 @@ def _project(scope: Scope, fields: Any) -> Step:
             if given and not scope.is_special(name):
                 root = with_member(root, path.removesuffix(".$"), place)
         elif isinstance(given, Mapping) and list(given) == ["$elemMatch"]:
-            given = {
-                "$elemMatch": element_condition(scope, name, place, given["$elemMatch"], False)
-            }
+            given = {"$elemMatch": element_condition(scope, name, place, given["$elemMatch"])}
         else:
             path = path if isinstance(given, Mapping) and "$slice" in given else name
             given, place = converted(scope, given)

@@ -15,6 +15,7 @@ from velocity._core.usage import LIMIT, SKIP, SORT, present_names
 
 if TYPE_CHECKING:
     from velocity.py.api.reads.watch import Watch
+    from velocity.py.api.typed.scope import Scope
     from velocity.py.records.change_event import ChangeEvent, ChangeKind
 
 
@@ -37,10 +38,12 @@ class TypedResult[T]:
         sort, limit, skip = SORT, LIMIT, SKIP
 
     @classmethod
-    def _of(cls, found: QueryResult, convert: Callable[[Document], T]) -> TypedResult[T]:
+    def _of(
+        cls, convert: Callable[[Document], T], scope: Scope, found: QueryResult
+    ) -> TypedResult[T]:
         documents = found.documents
         result = cls(list(map(convert, documents)), [each.id for each in documents], found.has_more)
-        vars(result)["_found"] = found  # not a field, so that serializers leave it out
+        vars(result)["_found"] = found, scope  # not a field, so that serializers leave it out
         return result
 
     @property
@@ -57,11 +60,13 @@ class TypedResult[T]:
         """Return the stored values as a `pandas.DataFrame`. See `QueryResult.to_pandas`."""
         if "_found" not in vars(self):
             raise QueryError("a copy of a result has no stored values. Convert the original")
-        return vars(self)["_found"].to_pandas()
+        found, scope = vars(self)["_found"]
+        scope.whole()
+        return found.to_pandas()
 
     def _figure(self, name: str, default: Any) -> Any:
         state = vars(self)
-        return getattr(state["_found"], name) if "_found" in state else state.get(name, default)
+        return getattr(state["_found"][0], name) if "_found" in state else state.get(name, default)
 
     def __getstate__(self) -> dict[str, Any]:
         names = ("documents", "ids", "has_more", "total", "staleness")

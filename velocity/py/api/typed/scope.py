@@ -8,15 +8,15 @@ from functools import wraps
 from typing import Any
 
 from velocity._core.errors import QueryError
-from velocity.py.api.typed.non_native import USE_NATIVE_TYPES, remedy
 from velocity.py.api.typed.shapes import Shaped, place_of
 from velocity.py.language.id_field import ID
 from velocity.py.schema.binding import Binding
 from velocity.py.schema.coercion import coerced
 from velocity.py.schema.places import Place
-from velocity.py.schema.stored import PRIMITIVES, Form, form_of
+from velocity.py.schema.stored import PRIMITIVES, Form, as_strings
 
 PATHS_MAX = 256  # resolved paths that a scope caches
+_SPELLINGS = Decimal("1.0"), Decimal("1.00")
 _AWARE = {"datetime", "AwareDatetime", "PastDatetime", "FutureDatetime"}
 _WITHOUT_ZONE = {"NaiveDatetime", "date", "PastDate", "FutureDate"}
 
@@ -25,7 +25,7 @@ class _IdPlace(Place):
     """The document's id, which is always a string."""
 
     def __init__(self, binding: Binding[Any], by_field: bool) -> None:
-        super().__init__([], form_of(binding.form.default, False))
+        super().__init__([], binding.form)
         self._key = binding.key
         self.as_text = frozenset([int] if by_field and binding.has_integer_ids else [])
 
@@ -33,7 +33,7 @@ class _IdPlace(Place):
         return type(value) is str and not self.as_text
 
     def encode(self, value: Any) -> Any:
-        return super().encode(self._key(value))
+        return as_strings(super().encode(self._key(value)))
 
 
 @dataclass(frozen=True)
@@ -46,8 +46,6 @@ class Scope:
         binding: Set if they are documents, which have an id field and a version field.
         variables: The places of the variables of expressions.
         source: The name and the binding of the typed collection.
-        joined: The places of the documents of other collections, by name.
-        is_native: Tells whether another collection has native types, if that matters.
     """
 
     root: Place
@@ -55,8 +53,6 @@ class Scope:
     binding: Binding[Any] | None = None
     variables: Mapping[str, Place] = field(default_factory=dict)
     source: tuple[str, Binding[Any]] | None = None
-    is_native: Callable[[str], bool] | None = None
-    joined: Mapping[str, Place] = field(default_factory=dict)
     _located: dict[str, tuple[str, Place]] = field(default_factory=dict, init=False, compare=False)
 
     def locate(self, path: str) -> tuple[str, Place]:
@@ -79,6 +75,10 @@ class Scope:
                 )
         return ID, _IdPlace(binding, path != ID) if self.is_special(ID) else self.root.at(ID)
 
+    def whole(self) -> Place:
+        """Return the place of the objects, for a use of all their fields."""
+        return self.root
+
     def is_special(self, path: str) -> bool:
         """Whether a path stands for the document's id or version."""
         if self.binding is None or (isinstance(self.root, Shaped) and path in self.root.members):
@@ -91,15 +91,9 @@ class Scope:
 
     def of_collection(self, name: Any) -> Scope:
         """Return the scope of a collection's documents."""
-        if isinstance(name, str) and name in self.joined:
-            return self.below(self.joined[name])
         if self.source is None or name != self.source[0]:
-            form = self.form
-            if self.is_native and isinstance(name, str):
-                form = form_of(form.default, self.is_native(name))
-            return replace(self, form=form).below(Place([], form))
-        binding = self.source[1]
-        return replace(self, root=binding.root, form=binding.form, binding=binding)
+            return self.below(self.unknown())
+        return replace(self, root=self.source[1].root, binding=self.source[1])
 
     def unknown(self) -> Place:
         """Return a place that the model does not describe."""
@@ -107,7 +101,7 @@ class Scope:
 
     def plain(self, value: Any) -> Any:
         """Convert a value that belongs to no field."""
-        return self.form.plain(value)
+        return self.form.encode(value)
 
 
 def limits_depth[**P](convert: Callable[P, Any]) -> Callable[P, Any]:
@@ -138,15 +132,17 @@ def require_order(operation: str, subject: Any, place: Place, operand: Any = Non
     if kinds:
         raise QueryError(
             f"{operation} is not supported on {subject!r:.80}, because its "
-            f"{min(each.__name__ for each in kinds)} values are stored as strings. "
-            + remedy(place, kinds, "Store a number in a field for it")
+            f"{min(each.__name__ for each in kinds)} values are stored as strings",
+            remedy="Store a number in a field for it. If a serializer makes the strings, remove it "
+            "and call migrate_types()",
         )
 
 
 def require_equality(operation: str, subject: Any, place: Place) -> None:
     """Raise QueryError if equal values can have different stored forms, such as 1.0 and 1.00."""
     if Decimal in place.as_text:
-        require_order(operation, subject, place)
+        if place.classes != [Decimal] or len({*map(place.encode, _SPELLINGS)}) > 1:
+            require_order(operation, subject, place)
 
 
 def rejects_time_zones(place: Place) -> bool:
@@ -164,17 +160,9 @@ def range_bound(operator: str, subject: Any, place: Place, given: Any) -> Any:
             raise QueryError(
                 f"{operator} on {subject!r:.80} requires a {min(names)}, got {given!r:.80}"
             )
-    elif place.form.native_types:
-        if is_aware and isinstance(value, (date, str) if names == {"AwareDatetime"} else str):
-            zone = " with a time zone" if names == {"AwareDatetime"} else ""
-            raise QueryError(
-                f"{operator} on {subject!r:.80} requires a datetime{zone}, got {given!r:.80}"
-            )
-    elif "NaiveDatetime" not in names and isinstance(value, (date, str) if is_aware else datetime):
+    elif is_aware and isinstance(value, (date, str) if names == {"AwareDatetime"} else str):
+        zone = " with a time zone" if names == {"AwareDatetime"} else ""
         raise QueryError(
-            f"{operator} on {subject!r:.80} requires a datetime with a time zone, got "
-            f"{given!r:.80}. If the field's values have no time zone, change its type to "
-            "pydantic.NaiveDatetime instead, because a bound with a time zone matches none of "
-            f"them. {USE_NATIVE_TYPES}"
+            f"{operator} on {subject!r:.80} requires a datetime{zone}, got {given!r:.80}"
         )
     return place.encode(value)

@@ -5,7 +5,6 @@ shape has the resolved paths, and converts only the operands that their fields c
 """
 
 from collections.abc import Callable
-from decimal import Decimal
 from functools import lru_cache, partial
 from typing import Any
 
@@ -26,11 +25,11 @@ _ASSIGNMENTS = frozenset("$set $setOnInsert $inc $min $max $push $addToSet".spli
 
 
 class Translations:
-    """Gives the results of `stored_filter`, `stored_sort` and `stored_update` for one binding."""
+    """Gives the results of `stored_filter`, `stored_sort` and `stored_update` for one scope."""
 
-    def __init__(self, binding: Binding[Any]) -> None:
-        self._scope = Scope(binding.root, binding.form, binding)
-        self._copy: Plan = binding.form.encode  # the plan for a value that is in its stored form
+    def __init__(self, scope: Scope) -> None:
+        self._scope = scope
+        self._copy: Plan = scope.form.encode  # the plan for a value that is in its stored form
         self._filters, self._updates = ByShape(self._filter_plan), ByShape(self._update_plan)
         self._sort = lru_cache(PATHS_MAX)(partial(stored_sort, self._scope))
         self.filter = partial(self._filters.convert, partial(stored_filter, self._scope))
@@ -59,9 +58,7 @@ class Translations:
         path, place = self._scope.locate(name)
         if not self._scope.root.has_serializers and _keeps_condition(place, value):
             return name, path, self._copy
-        if isinstance(value, Decimal):  # it may add a condition for an index
-            return name, path, None
-        return name, path, partial(stored_condition, self._scope, name, place, literal=False)
+        return name, path, partial(stored_condition, self._scope, name, place)
 
     def _update_plan(self, update: dict[str, Any]) -> Plan | None:
         step = self._operator if has_operators(update) else self._field
@@ -102,9 +99,11 @@ class Translations:
         )
 
 
-def translations_of(binding: Binding[Any]) -> Translations:
-    """Return the cache that all handles with this binding share."""
-    translations = binding.translations = binding.translations or Translations(binding)
+def translations_of(binding: Binding[Any], kind: type[Scope]) -> Translations:
+    """Return the cache that all handles with this binding and this class of scope share."""
+    if (translations := binding.translations.get(kind)) is None:
+        translations = Translations(kind(binding.root, binding.form, binding))
+        binding.translations[kind] = translations
     return translations
 
 

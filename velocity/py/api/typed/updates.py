@@ -10,10 +10,15 @@ from velocity._core.errors import QueryError
 from velocity._core.foreign import fields_of
 from velocity.py.api.typed.expressions import stored_order
 from velocity.py.api.typed.filters import element_condition, stored_filter
-from velocity.py.api.typed.non_native import reject_decimals
 from velocity.py.api.typed.patches import patch_fields
 from velocity.py.api.typed.pipelines import stored_pipeline
-from velocity.py.api.typed.scope import Scope, limits_depth, rejects_time_zones, require_order
+from velocity.py.api.typed.scope import (
+    Scope,
+    limits_depth,
+    rejects_time_zones,
+    require_equality,
+    require_order,
+)
 from velocity.py.api.typed.shapes import Shaped
 from velocity.py.language.arguments import has_operators
 from velocity.py.schema.coercion import by_name, stored_object, stored_value
@@ -107,9 +112,9 @@ def stored_operand(scope: Scope, operator: str, name: str, place: Place, value: 
     if operator == "$rename" and isinstance(value, str):
         return scope.locate(value)[0]
     if operator == "$pull":
-        return element_condition(scope, name, place, value, literal=False)
+        return element_condition(scope, name, place, value)
     if operator in ("$addToSet", "$pullAll"):
-        reject_decimals(operator, name, place, value)
+        require_equality(operator, name, place)
     if operator == "$pullAll" and isinstance(value, LISTS):
         return [stored_value(place.element, each) for each in value]
     if operator in ("$push", "$addToSet"):
