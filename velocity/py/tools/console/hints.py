@@ -27,7 +27,7 @@ def hints(collection: Collection, filter: Mapping[str, Any], sort: Sequence[str]
     """Return a message for each likely mistake."""
     leaves = list(_leaves(filter))
     uses_id = "id" in sort or "-id" in sort or any(path == "id" for path, _ in leaves)
-    texts = [path for path, value in leaves if type(value) is str and collection.native_types]
+    texts = [path for path, value in leaves if type(value) is str]
     if not uses_id and not texts:
         return []
     names = {"id", *(path.partition(".")[0] for path in texts)}

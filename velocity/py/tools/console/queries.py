@@ -16,8 +16,8 @@ from velocity.py.tools.console.descriptions import with_metadata
 from velocity.py.tools.console.hints import hints
 from velocity.py.tools.console.http import JSON, Request, Response, json_response
 from velocity.py.tools.console.subject import Access
-from velocity.py.tools.formats.json_arguments import document_wrappers, load_object, query_wrappers
-from velocity.py.tools.formats.json_text import Wrappers, dump_json, from_plain
+from velocity.py.tools.formats.json_arguments import ALL_WRAPPERS, load_object
+from velocity.py.tools.formats.json_text import dump_json, from_plain
 
 DOCUMENTS_MAX = 200  # per response
 BYTES_MAX = 4 << 20  # per response; the first document is sent whatever its size
@@ -33,7 +33,7 @@ def _query(request: Request) -> tuple[Collection, dict[str, Any]]:
     request.permissions.require(request.path, Role.READ_ONLY, name)
     collection = request.db.collection(name)
     filter = load_object(request.parameters.get("filter", "") or "{}", "the filter")
-    return collection, from_plain(filter, query_wrappers(collection.native_types))
+    return collection, from_plain(filter, ALL_WRAPPERS)
 
 
 def _limits(request: Request) -> Limits:
@@ -79,26 +79,23 @@ def _page(
     access: Access, collection: Collection, filter: Any, sort: Any, limit: int, offset: int
 ) -> tuple[list[str], bool]:
     """Return documents as JSON, and whether more follow."""
-    taken = document_wrappers(collection.native_types)
     if access in (Access.CLIENT, Access.STORAGE):  # a cursor transfers little more than is used
         with collection.cursor(filter, sort=sort, limit=limit + 1, offset=offset) as found:
-            return _texts(found, limit, taken)
+            return _texts(found, limit)
     try:
-        return _texts(
-            collection.find(filter, sort=sort, limit=limit + 1, offset=offset), limit, taken
-        )
+        return _texts(collection.find(filter, sort=sort, limit=limit + 1, offset=offset), limit)
     except MemoryLimitError:
         if limit <= LARGE_DOCUMENTS:
             raise
     return _page(access, collection, filter, sort, LARGE_DOCUMENTS, offset)
 
 
-def _texts(found: Iterable[Document], limit: int, taken: Wrappers) -> tuple[list[str], bool]:
+def _texts(found: Iterable[Document], limit: int) -> tuple[list[str], bool]:
     texts: list[str] = []
     size = 0
     for document in found:
         if len(texts) == limit or size > BYTES_MAX:
             return texts, True
-        texts.append(dump_json(with_metadata(document), taken=taken))
+        texts.append(dump_json(with_metadata(document), taken=ALL_WRAPPERS))
         size += len(texts[-1])
     return texts, False

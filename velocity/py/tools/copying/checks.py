@@ -26,6 +26,7 @@ from velocity.py.records.copying import MARKER
 from velocity.py.records.enums import Consistency
 from velocity.py.tools.copying.checkpoint import Checkpoint
 from velocity.py.tools.copying.comparison import Comparison, pairs
+from velocity.py.tools.copying.definitions import is_legacy_copy
 from velocity.py.tools.copying.endpoints import (
     is_node,
     is_node_directory,
@@ -36,6 +37,7 @@ from velocity.py.tools.copying.endpoints import (
 from velocity.py.tools.copying.marker import Marker
 from velocity.py.tools.copying.options import Options
 from velocity.py.tools.copying.placement import is_spread
+from velocity.py.values.native import has_native
 
 if TYPE_CHECKING:
     from velocity.py.mongodb.backend import MongoBackend
@@ -95,13 +97,17 @@ def keeps_modified(target: VelocityDB, definition: Definition) -> bool:
     return definition.level is not Consistency.EVENTUAL or not is_node(target)
 
 
-def check_definition(target: VelocityDB, name: str, definition: Definition) -> None:
+def check_definition(target: VelocityDB, source: Collection, definition: Definition) -> None:
     """Reject a collection whose types, schema, indexes or queue rules the target cannot hold."""
-    if definition.native_types and not target.capabilities.native_types:
-        raise ConfigError(
-            f"collection {name!r} has native types, and the target does not support them. "
-            f"Upgrade the target, {_EXCLUDE}"
-        )
+    name = source.name
+    if is_legacy_copy(source, target):
+        if has_native([index.where for index in definition.indexes]):
+            raise _has_native_values(name, "the filter of an index")
+        try:
+            if definition.schema is not None:
+                definition.schema._reject_native_fields()
+        except SchemaError:
+            raise _has_native_values(name, "its schema") from None
     if definition.has_queue_rules and not supports_queue_rules(target):
         raise ConfigError(
             f"queue {name!r} has stored rules, and the target does not support them. Leave the "
@@ -124,7 +130,7 @@ def check_definition(target: VelocityDB, name: str, definition: Definition) -> N
                 f"collection {name!r} must have at most {limit} indexes in MongoDB, got "
                 f"{definition.index_count}. Drop indexes in the source, {_EXCLUDE}"
             )
-        if definition.sharded and not is_reusable(target, name, definition):
+        if definition.sharded and not is_reusable(target, source, definition):
             _check_shardable(cast("MongoBackend", target._backend), name)
     if definition.has_unique and not keeps_modified(target, definition):
         raise ConfigError(
@@ -140,14 +146,21 @@ def check_definition(target: VelocityDB, name: str, definition: Definition) -> N
         )
 
 
-def is_reusable(target: VelocityDB, name: str, definition: Definition) -> bool:
+def _has_native_values(name: str, where: str) -> ConfigError:
+    return ConfigError(
+        f"collection {name!r} has decimals, dates or naive datetimes in {where}, and the target "
+        f"does not support them. Remove them in the source, {_EXCLUDE}"
+    )
+
+
+def is_reusable(target: VelocityDB, source: Collection, definition: Definition) -> bool:
     """Whether the target has the collection, with the level, sharding and types of a definition."""
-    if name not in target:
+    if source.name not in target:
         return False
-    existing = target._handle(name)
+    existing = target._handle(source.name)
     return (
         existing.consistency == definition.level
-        and existing.native_types == definition.native_types
+        and existing._is_legacy == is_legacy_copy(source, target)
         and (definition.sharded or not is_spread(existing))
     )
 
@@ -174,12 +187,16 @@ def check_filled(sources: Mapping[str, Collection]) -> None:
 
 
 def check_documents(source: Collection, target: VelocityDB) -> None:
-    """Reject a document that MongoDB cannot store. Its encoding is less compact than ours."""
+    """Reject a document that the target cannot store. MongoDB's encoding is less compact."""
+    if is_legacy_copy(source, target) and not source._is_legacy:
+        for document in source.scan():
+            if has_native(document.to_dict()):
+                raise _has_native_values(source.name, f"document {document.id!r:.80}")
     if is_mongodb(target._backend) and not is_mongodb(source._backend):
         from velocity.py.mongodb.loading import SAFE_SIZE, check_storable  # imports pymongo
 
         for document in source.scan():
-            if source.native_types or sys.getsizeof(document) > SAFE_SIZE:
+            if sys.getsizeof(document) > SAFE_SIZE or has_native(document.to_dict()):
                 try:
                     check_storable(document)
                 except SchemaError as error:
@@ -205,8 +222,9 @@ def check_vacant(
     has_rules = found.schema is not None or found.own_indexes
     if found.level is not definition.level or (has_rules and not found.has_rules_of(definition)):
         raise _differs(name, "a different schema, indexes or consistency level")
-    if found.native_types != definition.native_types:
-        raise _differs(name, f"native_types={found.native_types}, unlike the source")
+    if existing._is_legacy != is_legacy_copy(source, target):
+        types = "no native types" if existing._is_legacy else "native types"
+        raise _differs(name, f"{types}, unlike the source")
 
 
 def _differs(name: str, what: str) -> ConfigError:

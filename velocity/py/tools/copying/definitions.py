@@ -21,6 +21,11 @@ def definition_of_copy(source: Collection, target: VelocityDB, options: Options)
     return own._replace(level=options.consistency or level, sharded=sharded)
 
 
+def is_legacy_copy(source: Collection, target: VelocityDB) -> bool:
+    """Whether the copy is a legacy collection, so that its strings never mix with native values."""
+    return source._is_legacy or not target.capabilities.native_types
+
+
 def redefine(target: Collection, desired: Definition) -> None:
     """Change a collection's schema and indexes, and mark a queue that has rules.
 

@@ -14,7 +14,7 @@ from velocity.py.api.definitions.definition import Definition
 from velocity.py.api.schemes import is_mongodb
 from velocity.py.records.copying import MARKER, CopyProgress, CopyReport
 from velocity.py.tools.copying import checks
-from velocity.py.tools.copying.definitions import definition_of_copy
+from velocity.py.tools.copying.definitions import definition_of_copy, is_legacy_copy
 from velocity.py.tools.copying.endpoints import TIMEOUT, location, same_database
 from velocity.py.tools.copying.marker import Marker
 from velocity.py.tools.copying.mirror import Mirror
@@ -93,7 +93,7 @@ class CopyJob:
         changed = [name for name in handles if not self._is_current(handles[name], desired[name])]
         dropped = sorted(self._owned - handles.keys())
         for name in changed:
-            checks.check_definition(self.target, name, desired[name])
+            checks.check_definition(self.target, handles[name], desired[name])
         if new := [name for name in changed if name not in self.mirrors]:
             self._claim({name: handles[name] for name in new}, desired)
         for name in dropped:
@@ -155,25 +155,22 @@ class CopyJob:
         ):
             self.discard(name)
             keeps_modified = checks.keeps_modified(self.target, desired)
-            target = self._created(name, desired)
+            target = self._created(source, desired)
             mirror = Mirror(source, target, desired, keeps_modified, self.marker, self.options)
             self.mirrors[name] = mirror
         mirror.definition, mirror.is_defined = desired, False
         mirror.define()
 
-    def _created(self, name: str, desired: Definition) -> Collection:
+    def _created(self, source: Collection, desired: Definition) -> Collection:
         """Return the target's collection. Replace one with another level, sharding or types."""
-        if checks.is_reusable(self.target, name, desired):
+        name = source.name
+        if checks.is_reusable(self.target, source, desired):
             return self.target._handle(name)
         if name in self.target:
             self.target.drop_collection(name)
-        self.target.create_collection(
-            name,
-            desired.schema,
-            consistency=desired.level,
-            shard=desired.sharded,
-            native_types=desired.native_types,
-        )
+        is_legacy = is_legacy_copy(source, self.target)
+        create = self.target._create_legacy if is_legacy else self.target.create_collection
+        create(name, desired.schema, consistency=desired.level, shard=desired.sharded)
         return self.target._handle(name)
 
     # --- copying ---

@@ -41,7 +41,7 @@ class Marker:
         """Durably record that this run writes to these collections."""
         level = "strong" if is_node(self._target) else None  # a run may resume on another node
         marker = self._target.create_collection(
-            MARKER, consistency=level, if_not_exists=True, shard=False, native_types=False
+            MARKER, consistency=level, if_not_exists=True, shard=False
         )
         horizons = {name: max(time.time_ns(), self.horizon(name)) for name in names}
         fields = {"source": self.source, "run": self._run, "checkpoint_run": self._run}

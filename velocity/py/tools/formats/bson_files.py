@@ -101,8 +101,7 @@ def write(file: IO[bytes], selection: Selection) -> None:
     bson = _bson()
     for id, fields in selection.rows():
         for name, value in fields.items():
-            if selection.native_types:
-                value = fields[name] = _exported(bson, value, partial(selection.warn, name, id))
+            value = fields[name] = _exported(bson, value, partial(selection.warn, name, id))
             for instant in datetimes_in(value):
                 if instant.microsecond % 1000:
                     effect = "datetimes are truncated to milliseconds, the precision of BSON"

@@ -1,7 +1,6 @@
 """Converts the values that file libraries return to the types that documents store."""
 
 import datetime as dt
-import math
 import sys
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -10,7 +9,6 @@ from typing import Any
 from uuid import UUID
 
 from velocity.py.tools.formats.errors import InputError
-from velocity.py.tools.formats.spelling import native_types_option, option
 
 NeedsText = Callable[[str], bool]  # whether a top-level field is read as a Literal
 
@@ -36,17 +34,14 @@ def to_field_value(value: Any) -> Any:
     raise InputError(f"unsupported type {type(value).__name__}: {value!r:.80}")
 
 
-def non_native_value(value: Any) -> Any:
-    """Convert a value for a collection without native types. Raises InputError."""
-    if isinstance(value, dt.datetime):
-        return value if value.tzinfo else value.isoformat(" ")
-    if isinstance(value, dt.date):
-        return value.isoformat()
-    if isinstance(value, Decimal):
-        return number(value)
+def in_zone(value: Any, zone: dt.tzinfo | None) -> Any:
+    """Give the naive datetimes in a value a time zone."""
+    if isinstance(value, list):
+        return [in_zone(each, zone) for each in value]
     if isinstance(value, dict):
-        return {name: non_native_value(item) for name, item in value.items()}
-    return list(map(non_native_value, value)) if isinstance(value, list) else value
+        return {name: in_zone(each, zone) for name, each in value.items()}
+    is_naive = isinstance(value, dt.datetime) and value.tzinfo is None
+    return value.replace(tzinfo=zone) if is_naive else value
 
 
 def object_of(pairs: Sequence[tuple[Any, Any]]) -> dict[str, Any]:
@@ -66,23 +61,6 @@ def _name(name: Any) -> str:
     if isinstance(name, str) or type(name) is int:
         return str(name)
     raise InputError(f"field name must be a string or an integer, got {name!r:.80}")
-
-
-def number(value: Decimal) -> int | float:
-    """Convert to int or float. Raises InputError if digits would be lost."""
-    if not value.is_finite():
-        return math.nan if value.is_nan() else float(value)
-    if -(1 << 63) <= value < 1 << 63 and value == value.to_integral_value():
-        return int(value)
-    nearest = float(value)
-    if math.isinf(nearest):
-        raise InputError(f"{value!s:.80} is too large for a float")
-    if Decimal(repr(nearest)) != value:
-        raise InputError(
-            f"{value!s:.80} has more digits than a float can hold. Convert it to a string with "
-            f"{option('types')}, or use {native_types_option()}"
-        )
-    return nearest
 
 
 def is_rounded(literal: str, nearest: float) -> bool:

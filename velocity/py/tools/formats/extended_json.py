@@ -14,13 +14,7 @@ from typing import Any
 from uuid import UUID
 
 from velocity.py.tools.formats.errors import InputError
-from velocity.py.tools.formats.json_text import (
-    Wrappers,
-    decimal_of,
-    float_of,
-    parse_time,
-    wrappers_of,
-)
+from velocity.py.tools.formats.json_text import WRAPPERS, Wrappers, float_of, parse_time
 from velocity.py.tools.formats.limits import YEARS
 from velocity.py.tools.formats.notes import Notes
 
@@ -31,12 +25,11 @@ _UNSUPPORTED = ("$regularExpression", "$code", "$minKey", "$maxKey")
 _UUID = 4  # the subtype of binary data
 
 
-def extended_wrappers(notes: Notes, native_types: bool = False) -> Wrappers:
+def extended_wrappers(notes: Notes) -> Wrappers:
     """Return the decoders of our own wrappers and those of MongoDB."""
-    own = wrappers_of(native_types)
     return {
-        **own,
-        "$time": partial(_time, own["$time"], notes),
+        **WRAPPERS,
+        "$time": partial(_time, WRAPPERS["$time"], notes),
         "$oid": _string,
         "$symbol": _string,
         "$uuid": lambda inner: str(UUID(inner)),
@@ -44,7 +37,6 @@ def extended_wrappers(notes: Notes, native_types: bool = False) -> Wrappers:
         "$numberInt": _integer,
         "$numberLong": _integer,
         "$numberDouble": float_of,
-        "$numberDecimal": decimal_of,
         "$binary": partial(_binary, notes),
         "$timestamp": lambda inner: timestamp(_integer(inner["t"]), inner.get("i", 0), notes),
         "$undefined": lambda inner: None,

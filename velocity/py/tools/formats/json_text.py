@@ -1,11 +1,8 @@
 """Lossless conversion between field values and JSON.
 
-JSON has no bytes, datetimes, NaN or infinities. They are wrapped in objects with one field:
-{"$bytes": base64}, {"$time": RFC 3339}, {"$float": "NaN"}. An object that would be mistaken for a
-wrapper is itself wrapped as {"$object": ...}.
-
-Native types add {"$numberDecimal": "19.90"}, and $time with a date or without an offset. In the
-export records of other collections, $numberDecimal is an ordinary field name and is not escaped.
+JSON has no bytes, dates, datetimes, decimals, NaN or infinities. They are wrapped in objects with
+one field: {"$bytes": base64}, {"$time": ISO 8601}, {"$numberDecimal": "19.90"}, {"$float": "NaN"}.
+An object that would be mistaken for a wrapper is itself wrapped as {"$object": ...}.
 """
 
 import base64
@@ -112,13 +109,23 @@ def _with_escape(scalars: Wrappers) -> Wrappers:
     return wrappers
 
 
-WRAPPERS = _with_escape({"$bytes": _bytes, "$time": parse_time, "$float": float_of})
-NATIVE_WRAPPERS = _with_escape({**WRAPPERS, "$time": parse_any_time, "$numberDecimal": decimal_of})
+WRAPPERS = _with_escape(
+    {"$bytes": _bytes, "$time": parse_any_time, "$float": float_of, "$numberDecimal": decimal_of}
+)
 
 
-def wrappers_of(native_types: bool) -> Wrappers:
-    """Return the wrappers of a collection, for from_plain() and for `taken`."""
-    return NATIVE_WRAPPERS if native_types else WRAPPERS
+def without_decimals(notice: Callable[[], None] = lambda: None) -> Wrappers:
+    """Return the wrappers of the files in which earlier releases exported legacy collections.
+
+    $numberDecimal is an ordinary name there, and is not escaped. Each such object calls `notice`.
+    """
+
+    def kept(inner: Any) -> dict[str, Any]:
+        notice()
+        return {"$numberDecimal": from_plain(inner, wrappers)}
+
+    wrappers = _with_escape({**WRAPPERS, "$numberDecimal": kept})
+    return wrappers
 
 
 def from_plain(value: Any, wrappers: Wrappers = WRAPPERS) -> Any:

@@ -56,7 +56,6 @@ class ReadOptions(NamedTuple):
     id_field: str | None = None
     id_parts: tuple[str, ...] = ()  # the columns of a compound id
     partial: bool = False  # whether to read the beginning of a file whose end is unreadable
-    native_types: bool = False  # whether the target takes decimals, dates and naive datetimes
     target_types: Mapping[str, TargetType] = {}
 
     def origin_of(self, name: str) -> str:
@@ -81,11 +80,6 @@ class ReadOptions(NamedTuple):
         """Return the type that stored documents suggest for a column that has no other."""
         is_open = self.origin_of(name) == "documents" and self.type_of(name) == "auto"
         return self.target_types[name].type if is_open else None
-
-    def may_hold_dates(self, name: str) -> bool:
-        """Return whether a string field of the target may be meant for dates."""
-        is_targets = self.origin_of(name) in ("schema", "documents")
-        return is_targets and self.guess and not self.native_types
 
     def needs_text(self, name: str) -> bool:
         """Return whether the numbers of a field must be read as they are written."""

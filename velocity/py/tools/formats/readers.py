@@ -114,7 +114,7 @@ def read(file: io.BufferedReader, path: str, options: ReadOptions, opened: ExitS
     else:
         values = _columnar_rows(given, format, options, notes)
     if format in ("json", "msgpack"):
-        wrappers = extended_wrappers(notes, options.native_types)
+        wrappers = extended_wrappers(notes)
         return Source(_until_damage(values), "line", wrappers, lines, format)
     unit = "row" if format in _CONTAINERS else "document"
     return Source(_until_damage(values), unit, {}, lines, format)

@@ -31,7 +31,6 @@ class Selection:
     def __init__(self, collection: Collection, filter: Mapping[str, Any], id_field: str) -> None:
         self.collection = collection
         self.id_field = id_field
-        self.native_types = collection.native_types
         self.count = 0  # of the documents that have been read
         self._filter = filter
         self._effects: dict[str, dict[str, str | None]] = {}  # the first id of each field

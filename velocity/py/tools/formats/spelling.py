@@ -44,12 +44,6 @@ def option_problem(name: str, problem: str) -> str:
     return f"{name if _uses_keywords.get() else option(name)}: {problem}"
 
 
-def native_types_option() -> str:
-    """Return the way to get native types. In Python, it is not an argument of the import."""
-    spelled = option("native_types", True)
-    return f"create_collection(..., {spelled})" if _uses_keywords.get() else spelled
-
-
 def _argument(value: Value) -> str:
     if isinstance(value, Mapping):
         return ",".join(f"{column}={each}" for column, each in value.items())

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from datetime import date, datetime
 from decimal import Decimal
+from functools import partial
 from typing import Any
 
 from velocity.py.api.dataframes.shapes import NaiveDatetime
@@ -14,12 +15,11 @@ from velocity.py.platform.temporary import temporary_sqlite_name
 from velocity.py.runtime.sqlite_files import read_only_uri
 from velocity.py.tools.formats.errors import CorruptInputError, InputError, not_found
 from velocity.py.tools.formats.json_text import (
-    NATIVE_WRAPPERS,
     decimal_of,
-    dump_json,
     load_json,
     parse_any_time,
     parse_time,
+    without_decimals,
 )
 from velocity.py.tools.formats.limits import ENCODED_MAX, too_large
 from velocity.py.tools.formats.selection import Selection, Table
@@ -28,9 +28,8 @@ from velocity.py.tools.formats.tabular.cells import text_of
 
 # Declared types with which export marks the columns whose values SQLite has no type for. The second
 # word selects the affinity, and distinguishes them from the types that other programs declare.
-BOOLEAN, DATETIME, JSON = "BOOLEAN INT", "DATETIME TEXT", "JSON TEXT"
-DECIMAL, DATE, NATIVE_JSON = "DECIMAL TEXT", "DATE TEXT", "NATIVE_JSON TEXT"
-NAIVE_TIME = "NAIVE_TIME TEXT"
+BOOLEAN, DATETIME, JSON = "BOOLEAN INT", "DATETIME TEXT", "NATIVE_JSON TEXT"
+DECIMAL, DATE, NAIVE_TIME = "DECIMAL TEXT", "DATE TEXT", "NAIVE_TIME TEXT"
 
 _RESTORE: dict[str, Callable[[Any], Any]] = {
     BOOLEAN: {0: False, 1: True}.__getitem__,
@@ -39,7 +38,7 @@ _RESTORE: dict[str, Callable[[Any], Any]] = {
     DECIMAL: decimal_of,
     DATE: parse_any_time,
     NAIVE_TIME: parse_any_time,
-    NATIVE_JSON: lambda text: load_json(text, NATIVE_WRAPPERS),
+    "JSON TEXT": partial(load_json, wrappers=without_decimals()),  # of earlier releases
 }
 
 
@@ -128,10 +127,7 @@ def staged(selections: Sequence[Selection]) -> Iterator[sqlite3.Connection]:
 
 
 def _create(connection: sqlite3.Connection, selection: Selection, table: Table) -> None:
-    types = {
-        name: _declared_type(shape.kinds, selection.native_types)
-        for name, shape in table.columns.items()
-    }
+    types = {name: _declared_type(shape.kinds) for name, shape in table.columns.items()}
     name, key = quoted(selection.collection.name), quoted(selection.id_field)
     columns = ", ".join(f"{quoted(column)} {kind}".strip() for column, kind in types.items())
     connection.execute(f"CREATE TABLE {name} ({columns}, PRIMARY KEY ({key}))")
@@ -144,7 +140,7 @@ def _create(connection: sqlite3.Connection, selection: Selection, table: Table) 
     )
 
 
-def _declared_type(kinds: set[type], native_types: bool) -> str:
+def _declared_type(kinds: set[type]) -> str:
     """Return the type from which import restores a column's values. "" keeps SQLite's own types."""
     if kinds == {bool}:
         return BOOLEAN
@@ -155,7 +151,7 @@ def _declared_type(kinds: set[type], native_types: bool) -> str:
     if kinds and kinds <= {date, NaiveDatetime}:
         return DATE if kinds == {date} else NAIVE_TIME
     if kinds and kinds <= {list, dict}:
-        return NATIVE_JSON if native_types else JSON
+        return JSON
     return ""
 
 
@@ -166,8 +162,6 @@ def _value(selection: Selection, id: str, name: str, value: Any, declared: str) 
         selection.warn(name, id, "booleans among other types become 0 and 1")
     elif isinstance(value, int) and declared == DECIMAL:
         selection.warn(name, id, "integers among decimals are exported as decimals")
-    elif value is not None and declared == NATIVE_JSON:
-        return dump_json(value, taken=NATIVE_WRAPPERS)
     elif type(value) in (Decimal, date):
         if not declared:
             selection.warn(name, id, "decimals and dates among other types become strings")

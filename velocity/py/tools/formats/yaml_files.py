@@ -319,7 +319,7 @@ def write(file: IO[bytes], selection: Selection) -> None:
         for name, value in fields.items():
             if not all(map(_has_plain_offset, datetimes_in(value))):
                 selection.warn(name, id, "datetimes whose UTC offset has seconds become strings")
-            if selection.native_types and _has_decimal(value):
+            if _has_decimal(value):
                 remedy = option("types", {"NAME": "decimal"})
                 selection.warn(name, id, f"decimals become strings. Import them with {remedy}")
         text = io.StringIO()

@@ -76,7 +76,7 @@ class QueueWorkload:
     """Creates the queue. `completed` has the number of calls that have returned, by method."""
 
     def __init__(self, db: VelocityDB, seed: int) -> None:
-        db.queue(TASKS, native_types=seed % 2 == 0)
+        db.queue(TASKS)
         self._arguments = Arguments(seed)
         self._names = self._arguments.shuffled([n for n in CALLS for _ in range(CALLS[n][0])])
         self._held: deque[Job] = deque(maxlen=HELD_MAX)

@@ -45,9 +45,8 @@ OF_A_NODE = (
     "stats",
 )  # fmt: skip
 _WITHOUT_ARGUMENTS = (
-    *OF_A_NODE, "__iter__", "__len__", "capabilities", "change_count", "clear", "closed", "config",
-    "consistency", "indexes", "items", "keys", "list_collections", "name", "popitem",
-    "list_queues", "native_types", "schema", "shard", "values",
+    *OF_A_NODE, *(name for name, method in METHODS.items() if method.is_property), "__iter__",
+    "__len__", "clear", "items", "keys", "list_collections", "popitem", "list_queues", "values",
 )  # fmt: skip
 
 Given = tuple[tuple[Any, ...], dict[str, Any]]
@@ -92,9 +91,7 @@ _ARGUMENTS: dict[str, Callable[[Arguments], Given]] = {
     "create_index": lambda a: _given(*a.index()),
     "drop_index": lambda a: _given(a.index()[-1]),
     "collection": lambda a: _given(a.collection()),
-    "create_collection": lambda a: _given(
-        SCRATCH, a.schema(), consistency=LEVELS[SCRATCH], native_types=a.flag()
-    ),
+    "create_collection": lambda a: _given(SCRATCH, a.schema(), consistency=LEVELS[SCRATCH]),
     "drop_collection": lambda a: _given(SCRATCH),
     "batch": lambda a: _given(a.operations()),
     "transact": lambda a: _given([a.comparison()], a.operations(), a.operations()),
@@ -157,7 +154,8 @@ _WEIGHTS = {
 def create_collections(db: VelocityDB) -> None:
     """Create the collections that a Workload uses."""
     for name, level in LEVELS.items():
-        db.create_collection(name, consistency=level, native_types=name == JOBS)
+        create = db._create_legacy if name == SCRATCH else db.create_collection  # to migrate it
+        create(name, consistency=level)
 
 
 class Workload:

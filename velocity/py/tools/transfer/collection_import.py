@@ -7,6 +7,7 @@ from typing import Any
 
 from velocity._core.errors import SchemaError, VelocityError
 from velocity._core.suggestions import did_you_mean
+from velocity.py.api.backend import Capabilities
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.handles import ProxyCollection
@@ -26,11 +27,7 @@ def import_file(
 ) -> ImportReport:
     known = ImportOptions.__annotations__
     for name in options.keys() - known.keys():
-        advice = (
-            ". Pass it to create_collection"
-            if name == "native_types"
-            else did_you_mean(name, known)
-        )
+        advice = did_you_mean(name, known)
         raise TypeError(f"import_file() got an unexpected keyword argument {name!r}{advice}")
     try:
         with keyword_spelling():
@@ -62,7 +59,10 @@ class _Target:
         while isinstance(collection, ProxyCollection):  # which the backend's primitives do not take
             collection = collection._inner
         collection._check_writable()
-        self._collection, self.native_types = collection, collection.native_types
+        self._collection = collection
+
+    def capabilities(self) -> Capabilities:
+        return self._db.capabilities
 
     def find(self, name: str) -> Collection:
         return self._collection

@@ -30,7 +30,7 @@ class Destination(Store):
     """Collects documents in batches, and stores them in a database.
 
     Attributes:
-        expected: The collections with native types that the input announces and the target lacks.
+        expected: The collections that the input announces and the target lacks.
         described: The collections whose indexes the input lists, which settles if they are queues.
     """
 
@@ -47,7 +47,6 @@ class Destination(Store):
         super().__init__(settings, target, db, summary)
         self._batch: list[InputDocument] = []
         self._size, self._ids, self._seen = 0, ids, seen
-        self._native_types: dict[str, bool] = {}
         self.expected: list[str] = []
         self.described: set[str] = set()
 
@@ -71,7 +70,7 @@ class Destination(Store):
             batch = self._ids.assigned(batch)
         given = batch
         if self._settings.is_plain:
-            batch = [self._restored(each) if "state" in each.fields else each for each in batch]
+            batch = [restored(each) if "state" in each.fields else each for each in batch]
         # Generated ids are distinct, but the row of a job keeps the id in its record.
         named = [new for new, old in zip(batch, given) if new.id != old.id] if self._ids else batch
         if self._seen and (repeats := self._seen.repeats(named)):
@@ -101,21 +100,10 @@ class Destination(Store):
             self.reject(each.position, InputError(problem))
         return rest
 
-    def _restored(self, row: InputDocument) -> InputDocument:
-        try:
-            return restored(row, self.has_native_types(row.collection))
-        except InputError as error:  # a decimal that the collection cannot hold
-            raise InputError(f"{row.position}: {error}") from None
-
-    def is_new(self, name: str) -> bool:
-        """Return whether neither the target nor an earlier document has settled its types."""
-        is_settled = name in self._native_types or self._find(name) is not None
-        return name in self.expected or not is_settled
-
-    def expect_native_types(self, name: str) -> None:
-        """Announce a new collection. It is created with its documents, which may be jobs."""
-        self._native_types[name] = True
-        self.expected.append(name)
+    def expect(self, name: str) -> None:
+        """Announce a collection. A new one is created with its documents, which may be jobs."""
+        if self._find(name) is None:
+            self.expected.append(name)
 
     def define(self, name: str, define: Define) -> None:
         define(self._db)
@@ -123,12 +111,6 @@ class Destination(Store):
     def reject(self, position: InputPosition, error: Exception) -> None:
         self.flush()
         super().reject(position, error)
-
-    def has_native_types(self, name: str) -> bool:
-        if name not in self._native_types:
-            found = self._find(name)
-            self._native_types[name] = (self._target if found is None else found).native_types
-        return self._native_types[name]
 
     def _find(self, name: str) -> Collection | None:
         return self._target.find(name)
@@ -159,7 +141,6 @@ class _Writer(Destination):
             consistency=Consistency.STRONG if is_queue else None,
             if_not_exists=True,
             shard=self._target.shard and not is_queue,
-            native_types=self.has_native_types(name),
         )
         self.define(name, create)
         return self._db.collection(name)

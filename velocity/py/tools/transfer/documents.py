@@ -8,7 +8,6 @@ from velocity.py.language.id_field import ID
 from velocity.py.tools.formats.column_names import RECORD
 from velocity.py.tools.formats.csv.reader import Delimited, Run
 from velocity.py.tools.formats.errors import CorruptInputError, InputError
-from velocity.py.tools.formats.json_text import wrappers_of
 from velocity.py.tools.formats.notes import Remedy
 from velocity.py.tools.formats.options import ReadOptions, named_option
 from velocity.py.tools.formats.readers import TABLES, Source
@@ -19,9 +18,15 @@ from velocity.py.tools.transfer.generated_ids import IdGenerator
 from velocity.py.tools.transfer.ids import IdFields, field_list
 from velocity.py.tools.transfer.names import Nesting, renamed
 from velocity.py.tools.transfer.plan import Plan
+from velocity.py.tools.transfer.record_wrappers import RecordWrappers
 from velocity.py.tools.transfer.records import expiry_of, fields_of
 from velocity.py.tools.transfer.retyping import Retyping
-from velocity.py.tools.transfer.schema_lines import create_collection, is_flag_line, is_schema_line
+from velocity.py.tools.transfer.schema_lines import (
+    create_collection,
+    is_native_line,
+    is_schema_line,
+    only_names_collection,
+)
 from velocity.py.tools.transfer.settings import Settings
 from velocity.py.tools.transfer.storing import FATAL
 from velocity.py.tools.transfer.summary import InputDocument, InputPosition
@@ -70,6 +75,7 @@ class Documents:
         self._has_ids_in_id_field = names == [ID]
         self._unused_option = _option_for_plain_documents(settings)
         self._nesting = Nesting(settings.nest)
+        self._record_wrappers = RecordWrappers(target)
 
     def add_all(self, source: Source, options: ReadOptions, prefix: str) -> None:
         """Add the values of a file. Its positions are shown with `prefix`."""
@@ -94,7 +100,7 @@ class Documents:
             self._plan.check_notations(values.notations(), prefix)
 
     def notes(self) -> list[str]:
-        return self._nesting.notes()
+        return self._nesting.notes() + self._record_wrappers.notes
 
     def _add(self, line: int, value: Any) -> None:
         number, unit, last, nth = self._position
@@ -119,7 +125,7 @@ class Documents:
         except FATAL:
             raise
         except (InputError, VelocityError, RecursionError) as error:
-            if not self._is_plain and is_schema_line(value) and value.get("native_types"):
+            if not self._is_plain and is_native_line(value):
                 # Without this line, the decimals of the records would be stored as objects.
                 raise InputError(f"{position}: {error}") from None
             deep = isinstance(error, RecursionError)
@@ -129,18 +135,18 @@ class Documents:
 
     def _skip(self, value: Any) -> None:
         """An interrupted import may not have created a collection that a skipped line announced."""
-        if not self._is_plain and self._settings.collection is None and is_flag_line(value):
-            if self._destination.is_new(value["collection"]):
-                self._destination.expect_native_types(value["collection"])
+        if not self._is_plain and is_schema_line(value) and isinstance(value["collection"], str):
+            self._record_wrappers.follow(value)
+            if self._settings.collection is None and only_names_collection(value):
+                self._destination.expect(value["collection"])
 
     def _define(self, line: dict[str, Any]) -> None:
         name, shard = self._collection_for(line["collection"]), self._target.shard
-        if self._target.native_types:
-            line["native_types"] = True
+        self._record_wrappers.follow(line)
         if "indexes" in line:
             self._destination.described.add(name)
-        if is_flag_line(line) and self._destination.is_new(name):
-            self._destination.expect_native_types(name)
+        if only_names_collection(line):
+            self._destination.expect(name)
         else:
             self._destination.define(name, lambda db: create_collection(db, name, line, shard))
 
@@ -205,7 +211,7 @@ class Documents:
             raise InputError(f"{self._unused_option} has no effect on export records. Omit it")
         collection = self._collection_for(value.get("collection"))
         expiry = expiry_of(value.get("expires"))
-        wrappers = wrappers_of(self._destination.has_native_types(collection))
+        wrappers = self._record_wrappers.of(value.get("collection"), collection)
         return InputDocument(position, collection, id, fields_of(plain, wrappers), expiry)
 
     def _collection_for(self, named: Any) -> str:

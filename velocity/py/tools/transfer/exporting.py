@@ -8,12 +8,11 @@ from typing import Any, NamedTuple
 from velocity._core.errors import SchemaError
 from velocity._core.usage import warn_application
 from velocity.py.api.collection import Collection
-from velocity.py.api.definitions.definition import Definition, is_queue
+from velocity.py.api.definitions.definition import is_queue
 from velocity.py.api.reads.one_state import one_state
 from velocity.py.language.id_field import ID
 from velocity.py.tools.formats.errors import InputError
 from velocity.py.tools.formats.extensions import extension_of, format_of
-from velocity.py.tools.formats.json_text import wrappers_of
 from velocity.py.tools.formats.msgpack_values import msgpack
 from velocity.py.tools.formats.readers import FORMATS
 from velocity.py.tools.formats.selection import Selection
@@ -23,7 +22,7 @@ from velocity.py.tools.transfer.export_files import check_replaceable, replacing
 from velocity.py.tools.transfer.progress import NoProgress, Progress
 from velocity.py.tools.transfer.queue_rows import QueueSelection, QueueSheetSelection
 from velocity.py.tools.transfer.records import record_of
-from velocity.py.tools.transfer.schema_lines import flag_line, schema_line
+from velocity.py.tools.transfer.schema_lines import schema_line, short_line
 
 _WITH_RECORDS = "json", "msgpack"  # the formats that have export records
 
@@ -143,23 +142,26 @@ def _write_records(
     count = 0
     with replacing(path) as file:
         for selection in selections:
-            name = selection.collection.name
             if schemas:
-                file.write(pack(schema_line(name, Definition.of(selection.collection), binary)))
-            elif selection.native_types and not _is_queue_without_jobs(selection):
-                file.write(pack(flag_line(name)))
+                file.write(pack(schema_line(selection.collection, binary)))
+            elif _needs_short_line(selection):
+                file.write(pack(short_line(selection.collection)))
         for selection in selections:
-            name, wrappers = selection.collection.name, wrappers_of(selection.native_types)
+            name = selection.collection.name
             for document in selection.documents():
-                file.write(pack(record_of(name, document, binary, wrappers)))
+                file.write(pack(record_of(name, document, binary)))
                 count += 1
                 progress.show(count)
     progress.end(count)
 
 
-def _is_queue_without_jobs(selection: Selection) -> bool:
-    """An import would make an ordinary collection of it, whose level `db.queue` cannot change."""
-    return is_queue(selection.collection.indexes) and selection.is_empty()
+def _needs_short_line(selection: Selection) -> bool:
+    """Without jobs, a line would make a queue an ordinary collection, of another level.
+
+    A legacy queue cannot be migrated, so its import is a new queue.
+    """
+    collection = selection.collection
+    return not (is_queue(collection.indexes) and (collection._is_legacy or selection.is_empty()))
 
 
 def _line(document: dict[str, Any]) -> bytes:

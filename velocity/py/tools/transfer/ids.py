@@ -3,16 +3,18 @@
 import re
 from collections.abc import Mapping, Sequence
 from datetime import datetime
+from decimal import Decimal
 from typing import Any
 
 from velocity._core.suggestions import did_you_mean
-from velocity.py.tools.formats.conversion import non_native_value
 from velocity.py.tools.formats.errors import InputError
 from velocity.py.tools.formats.options import types_option
 from velocity.py.tools.formats.spelling import option
+from velocity.py.values.native import is_naive
 
 FIELDS_SHOWN = 10  # in an error message
 
+_DIGITS_MAX = 38  # of a decimal that becomes an id, as in SQL's NUMBER(38)
 _OBJECT_ID = re.compile("[0-9a-f]{24}")  # MongoDB mixes these with ids of other types
 
 
@@ -41,7 +43,7 @@ class IdFields:
             if len(matches) != 1:
                 raise InputError(_missing_id_field(name, plain))
             name = matches[0]
-        id = non_native_value(fields[name])
+        id = _id_value(fields[name])
         if isinstance(id, datetime) and len(self._names) > 1:
             return id.isoformat()
         kind = dict if isinstance(plain.get(name), dict) else type(id)  # a wrapper has any type
@@ -58,6 +60,13 @@ class IdFields:
                     f"jq -c '.{name} |= tostring'"
                 )
         return str(id)
+
+
+def _id_value(value: Any) -> Any:
+    """Return the string for a date or a naive datetime, and the integer that a decimal equals."""
+    if isinstance(value, Decimal) and value.adjusted() < _DIGITS_MAX and value == int(value):
+        return int(value)
+    return str(value) if is_naive(value) else value
 
 
 def _joined(parts: Sequence[object]) -> str:

@@ -58,9 +58,8 @@ def import_files(
     existing = (
         target.find(settings.collection) if settings.collection and settings.is_plain else None
     )
-    native_types = target.native_types if existing is None else existing.native_types
     model_types = None if model is None else model.types
-    plan = Plan(settings, existing, native_types, model_types, has_several_files=len(paths) > 1)
+    plan = Plan(settings, existing, model_types, has_several_files=len(paths) > 1)
     summary = Summary()
     try:
         with closing(_inputs(paths, plan)) as inputs:
@@ -132,7 +131,7 @@ def _validate_and_store(
                     writer.define(name, define)
                 writer.described = validation.described
                 for name in validation.expected:
-                    writer.expect_native_types(name)
+                    writer.expect(name)
                 for name, create_index in validation.indexes:
                     create_index(writer.collection(name))
                 for batch in spool:

@@ -12,7 +12,6 @@ from velocity._core.errors import QueryError, SchemaError
 from velocity.py.language.id_field import ID
 from velocity.py.tools.formats.archives import extracted
 from velocity.py.tools.formats.compressions import decompressed
-from velocity.py.tools.formats.conversion import non_native_value
 from velocity.py.tools.formats.errors import InputError
 from velocity.py.tools.formats.extended_json import extended_wrappers
 from velocity.py.tools.formats.json_text import from_plain
@@ -82,9 +81,7 @@ def _define(
     collection = validation.collection(name)
     try:
         index = from_plain(index, extended_wrappers(Notes([])))
-        fields, unique, where = _definition(
-            index if collection.native_types else non_native_value(index), rename
-        )
+        fields, unique, where = _definition(index, rename)
         if (fields, unique, where) in [
             (list(i.fields), i.unique, i.where) for i in collection.indexes
         ]:

@@ -1,5 +1,6 @@
 """The column plan: types from the options, the target and the data, in that order of precedence."""
 
+import math
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import date, datetime, timedelta, timezone, tzinfo
 from decimal import Decimal
@@ -11,10 +12,9 @@ from velocity._core.usage import advisory
 from velocity.py.api.collection import Collection
 from velocity.py.language.id_field import ID
 from velocity.py.records.importing import ImportColumn
-from velocity.py.tools.formats.conversion import non_native_value, number
 from velocity.py.tools.formats.csv.inference import Notation
 from velocity.py.tools.formats.errors import InputError
-from velocity.py.tools.formats.notes import Notes, quoted
+from velocity.py.tools.formats.notes import Notes
 from velocity.py.tools.formats.options import (
     ALL_COLUMNS,
     ReadOptions,
@@ -22,10 +22,10 @@ from velocity.py.tools.formats.options import (
     named_option,
     types_option,
 )
-from velocity.py.tools.formats.spelling import native_types_option, option, option_problem
+from velocity.py.tools.formats.spelling import option, option_problem
 from velocity.py.tools.formats.tabular.advice import advice, are_codes, are_iso_dates
-from velocity.py.tools.formats.tabular.cells import text_of
-from velocity.py.tools.formats.tabular.converters import NATIVE_TYPES
+from velocity.py.tools.formats.tabular.cells import DATES, shape_of, text_of
+from velocity.py.tools.formats.tabular.converters import NATIVE_KINDS
 from velocity.py.tools.formats.tabular.date_formats import fits
 from velocity.py.tools.transfer.settings import Settings
 
@@ -102,12 +102,11 @@ class Plan:
         self,
         settings: Settings,
         target: Collection | None,
-        native_types: bool,
         model_types: Mapping[str, str] | None,
         has_several_files: bool,
     ) -> None:
-        """`target` is None if it is new. A model takes native values, and converts them itself."""
-        self._settings, self._is_new = settings, target is None
+        """`target` is None if it is new."""
+        self._settings = settings
         self._has_several_files = has_several_files
         sample = {} if target is None else _stored_sample(target)
         self._stored = _uniform(sample)
@@ -115,7 +114,14 @@ class Plan:
         types = {
             name: TargetType(type, "documents")
             for name, type in self._stored.items()
-            if type in NATIVE_TYPES or (type == "string" and are_codes(sample[name].texts))
+            if type in NATIVE_KINDS or (type == "string" and are_codes(sample[name].texts))
+        }
+        is_legacy = target is not None and target._is_legacy
+        self._date_strings = _date_strings(sample) if is_legacy else {}
+        types |= {
+            name: TargetType("string", "documents")
+            for name, example in self._date_strings.items()
+            if not (settings.reading.timezone and ":" in example)  # the option converts these
         }
         if target is not None:
             types |= _declared_types(target)
@@ -124,9 +130,7 @@ class Plan:
         types = {
             name: each for name, each in types.items() if name not in settings.rename
         } | renamed
-        self._options = settings.reading._replace(
-            native_types=native_types or model_types is not None, target_types=types
-        )
+        self._options = settings.reading._replace(target_types=types)
         self._named = {*self._options.types, *self._options.date_formats, *settings.rename}
         self._columns: dict[str, _Values] = {}
         self._lines: list[str] = []
@@ -180,16 +184,9 @@ class Plan:
 
     def accepts(self, columns: Mapping[str, Sequence[Any]]) -> bool:
         """Record the columns of a table, unless their rows need to be `finished`."""
-        options = self._options
-        for values in columns.values():
-            first = next((each for each in values if each is not None), None)
-            kinds = set(map(type, values)) - _FINAL
-            if kinds == {datetime} and not options.timezone:
-                is_final = options.native_types or getattr(first, "tzinfo", None) is not None
-            else:
-                is_final = not kinds or (options.native_types and kinds <= {date, Decimal})
-            if not is_final:
-                return False
+        final = _FINAL | {date, Decimal} | (set() if self._options.timezone else {datetime})
+        if not all(final.issuperset(map(type, values)) for values in columns.values()):
+            return False
         for name, values in columns.items():
             if column := self._columns.get(name) or self._column(name):
                 column.add_column(values)
@@ -218,11 +215,11 @@ class Plan:
         if isinstance(value, list):
             return [self._final(name, item) for item in value]
         if isinstance(value, Decimal) and not value.is_finite():
-            return number(value)
+            return math.nan if value.is_nan() else float(value)
         if options.timezone and isinstance(value, datetime) and value.tzinfo is None:
             if options.type_of(name) != "naive_time":
                 return self._in_zone(name, value, options.timezone)
-        return value if options.native_types else non_native_value(value)
+        return value
 
     def _in_zone(self, name: str, value: datetime, zone: tzinfo) -> datetime:
         first, second = (
@@ -282,6 +279,20 @@ class Plan:
         for name, column in self._columns.items() if self._has_several_files else ():
             if name in self.inferred and " or " in column.type:
                 raise InputError(_mixed_types(name, column))
+        for each in self.columns():
+            if each.field in self._date_strings and each.origin != "option":
+                self._check_date_strings(each.name, self._date_strings[each.field])
+
+    def _check_date_strings(self, name: str, stored: str) -> None:
+        """Reject strings that a legacy collection would hold in two notations of dates."""
+        has_format = name in self._options.date_formats
+        for text in self._columns[name].texts:
+            if has_format or (name in self.inferred and shape_of(text.strip()).kind in DATES):
+                raise InputError(
+                    f"column {name!r} has dates such as {text!r}, but the collection is of an "
+                    f"earlier release, and has strings such as {stored!r}. Convert it with "
+                    f"migrate_types(), or keep the text with {types_option(name, 'string')}"
+                )
 
     def _mismatches(self) -> Iterator[Mismatch]:
         """Yield each inferred column whose type differs from that of some stored documents."""
@@ -295,7 +306,7 @@ class Plan:
 
     def notes(self) -> list[str]:
         """Report columns whose type may be unintended, unless they are `advised`."""
-        options, iso = self._options, []
+        options = self._options
         for mismatch in self._mismatches():
             self._notes.add(str(mismatch))
         for name, column in self._columns.items():
@@ -303,25 +314,12 @@ class Plan:
                 self._notes.add(note)
             is_open = options.type_of(name) == "auto" and name not in (ID, options.id_field)
             if is_open and name not in self.advised:
-                if note := advice(name, column.texts, options):
+                if note := advice(name, column.texts):
                     self._notes.add(note)
-                elif self._is_new and are_iso_dates(list(column.texts)):
-                    iso.append(name)
-        if iso:
-            self._notes.add(
-                f"the dates in {quoted(iso)} are stored as strings. For date values, use "
-                f"{native_types_option()}"
-            )
         return self._lines
 
     def _type_note(self, name: str, column: _Values) -> str:
         options = self._options
-        if options.type_of(name) in ("decimal", "naive_time") and not options.native_types:
-            return (
-                f"column {name!r} is stored with the type {column.type}. The type "
-                f"{options.type_of(name)} requires a collection that is created with "
-                f"{native_types_option()}"
-            )
         if name in self._fitting and name not in self.dated and options.type_of(name) == "auto":
             remedy = named_option("date_format", name, self._any_date_format)
             return (
@@ -354,6 +352,15 @@ def _stored_sample(collection: Collection) -> dict[str, _Values]:
             for name, value in islice(document.fields.items(), COLUMNS_MAX):
                 sample.setdefault(name, _Values()).add(value)
     return sample
+
+
+def _date_strings(sample: Mapping[str, _Values]) -> dict[str, str]:
+    """Return an example of each field that has only strings in place of dates."""
+    return {
+        name: each.example
+        for name, each in sample.items()
+        if each.type == "string" and are_iso_dates(list(each.texts))
+    }
 
 
 def _uniform(columns: Mapping[str, _Values]) -> dict[str, str]:

@@ -11,10 +11,9 @@ from typing import Any
 
 from velocity.py.api.queue.recognition import queue_fields
 from velocity.py.tools.formats.column_names import RECORD
-from velocity.py.tools.formats.conversion import non_native_value
 from velocity.py.tools.formats.errors import InputError
 from velocity.py.tools.formats.excel.workbooks import CELL_MAX
-from velocity.py.tools.formats.json_text import NATIVE_WRAPPERS
+from velocity.py.tools.formats.json_text import WRAPPERS
 from velocity.py.tools.formats.limits import DOCUMENT_MAX
 from velocity.py.tools.formats.selection import Row, Selection
 from velocity.py.tools.formats.tabular.cells import text_of
@@ -29,7 +28,7 @@ class QueueSelection(Selection):
 
     def rows(self) -> Iterator[Row]:
         for document in self.documents():
-            record = record_of(self.collection.name, document, False, NATIVE_WRAPPERS)
+            record = record_of(self.collection.name, document)
             id = {self.id_field: self._exported_id(document)}
             text = json.dumps(record, ensure_ascii=False)
             is_large = len(text) > _REPEATED_MAX
@@ -59,15 +58,11 @@ def _record_columns() -> Iterator[str]:
     yield from (f"{RECORD}_{number}" for number in count(2))
 
 
-def restored(row: InputDocument, native_types: bool) -> InputDocument:
+def restored(row: InputDocument) -> InputDocument:
     """Return the document of a queue that a plain document stands for, or else that itself."""
     document = _recorded(row) if isinstance(row.fields.get(RECORD), str) else None
     if document is not None:
-        return (
-            document
-            if native_types
-            else document._replace(fields=non_native_value(document.fields))
-        )
+        return document
     fields = queue_fields(row.id, row.fields)
     return row if fields is None else row._replace(fields=fields)
 
@@ -77,7 +72,7 @@ def _recorded(row: InputDocument) -> InputDocument | None:
     try:
         parts = takewhile(bool, (row.fields.get(name, "") for name in _record_columns()))
         record: dict[str, Any] = json.loads("".join(parts))
-        fields = fields_of(record["fields"], NATIVE_WRAPPERS)
+        fields = fields_of(record["fields"], WRAPPERS)
         if queue_fields(record["id"], fields) is None:
             return None
         return row._replace(id=record["id"], fields=fields, expiry=expiry_of(record.get("expires")))

@@ -13,11 +13,9 @@ from velocity.py.tools.formats.json_text import Wrappers, from_plain, parse_time
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
-def record_of(
-    collection: str, document: Document, binary: bool, wrappers: Wrappers
-) -> dict[str, Any]:
+def record_of(collection: str, document: Document, binary: bool = False) -> dict[str, Any]:
     """Describe a document. binary: the format has bytes and all floats, as msgpack does."""
-    fields = {name: to_plain(value, binary, wrappers) for name, value in document.fields.items()}
+    fields = {name: to_plain(value, binary) for name, value in document.fields.items()}
     record: dict[str, Any] = {"collection": collection, "id": document.id, "fields": fields}
     if document.expires is not None:
         record["expires"] = document.expires.isoformat()

@@ -5,17 +5,18 @@ from datetime import date
 from decimal import Decimal
 from typing import Any
 
-from velocity.py.tools.formats.conversion import Literal, non_native_value
+from velocity.py.tools.formats.conversion import Literal
 from velocity.py.tools.formats.errors import InputError
 from velocity.py.tools.formats.options import ReadOptions
 from velocity.py.tools.formats.tabular.cells import amount_shape, iso_shape, text_of
 from velocity.py.tools.formats.tabular.converters import (
-    NATIVE_TYPES,
+    NATIVE_KINDS,
     NUMBER_TYPES,
     Converter,
     ambiguous_number,
     dated,
 )
+from velocity.py.values.native import is_naive
 
 _FIELDS_MAX = 10_000  # whose conversion is remembered
 _CLASSES = {"int": int, "float": float, "bool": bool, "decimal": Decimal}
@@ -35,7 +36,7 @@ class Retyping:
         self._is_needed = bool(
             options.types or options.nulls or options.date_formats or options.timezone
         ) or any(
-            origin != "documents" or type in NATIVE_TYPES
+            origin != "documents" or type in NATIVE_KINDS
             for type, origin in options.target_types.values()
         )
         self.dated: set[str] = set()
@@ -70,7 +71,7 @@ class _Field:
         self._is_required = type != "auto"
         self._is_option = options.origin_of(name) == "option"
         # Most formats cannot express these. Otherwise the file's type outranks the stored one.
-        if type == "auto" and options.stored_type(name) in NATIVE_TYPES:
+        if type == "auto" and options.stored_type(name) in NATIVE_KINDS:
             type = str(options.stored_type(name))
         self._type = type
         self._has_zone = options.timezone is not None and name != options.id_field
@@ -141,4 +142,4 @@ class _Field:
 
 
 def _text(value: Any) -> str:
-    return str(text_of(value if isinstance(value, Decimal) else non_native_value(value)))
+    return str(value if is_naive(value) else text_of(value))

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from typing import Protocol
 
+from velocity.py.api.backend import Capabilities
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.tools.transfer.progress import Progress
@@ -14,12 +15,13 @@ class Target(Protocol):
     """A database that may not exist yet.
 
     Attributes:
-        native_types: Whether new collections get native types.
         shard: Whether new collections may be sharded.
     """
 
-    native_types: bool
     shard: bool
+
+    def capabilities(self) -> Capabilities | None:
+        """Return those of the database, or None if it does not exist."""
 
     def find(self, name: str) -> Collection | None:
         """Return an existing collection, without creating anything."""

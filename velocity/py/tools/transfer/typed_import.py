@@ -23,7 +23,7 @@ from velocity.py.records.importing import ImportReport, Paths
 from velocity.py.schema.coercion import stored_object
 from velocity.py.schema.places import Place
 from velocity.py.schema.text_types import written
-from velocity.py.tools.formats.conversion import non_native_value
+from velocity.py.tools.formats.conversion import in_zone
 from velocity.py.tools.formats.errors import InputError
 from velocity.py.tools.formats.options import ReadOptions, TargetType
 from velocity.py.tools.formats.spelling import keyword_spelling
@@ -66,23 +66,14 @@ def put_arrow(
 def _validated(model: _Model, rows: Iterable[Document], zone: tzinfo | None) -> Iterator[Document]:
     """Convert rows as an import does: to the types of their fields, and then with the model."""
     types = {name: TargetType(type, "model") for name, type in model.types.items()}
-    retyping = Retyping(ReadOptions(native_types=True, target_types=types), is_sheet=False)
+    retyping = Retyping(ReadOptions(target_types=types), is_sheet=False)
     for row in rows:
         try:
             fields = retyping.applied(row.to_dict())
-            fields = _in_zone(fields, zone) if zone else fields
+            fields = in_zone(fields, zone) if zone else fields
             yield Document(row.id, model.stored(row.id, fields, is_row=True))
         except InputError as error:
             raise SchemaError(f"document {row.id!r}: {error}") from None
-
-
-def _in_zone(value: Any, zone: tzinfo) -> Any:
-    """Give the naive datetimes in a value a time zone."""
-    if type(value) is list:
-        return [_in_zone(each, zone) for each in value]
-    if type(value) is dict:
-        return {name: _in_zone(each, zone) for name, each in value.items()}
-    return value.replace(tzinfo=zone) if type(value) is datetime and not value.tzinfo else value
 
 
 def _check_auto_id(typed: TypedCollection[Any], auto_id: bool) -> None:
@@ -114,8 +105,6 @@ class _Model:
             fields = self._nulls.omitted(fields)
         declared = {name: value for name, value in fields.items() if name in self.types}
         others = {name: value for name, value in fields.items() if name not in declared}
-        if not typed.untyped.native_types:
-            others = non_native_value(others)
         given = stored_object(self._root, declared, False) | others
         # As the replaced document, the row prevents warnings of the fields that the model lacks.
         replaced = partial(Document, fields=given)

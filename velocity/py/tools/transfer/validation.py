@@ -1,6 +1,7 @@
 """Tries the documents of an import on a scratch database, before the first real write."""
 
 from collections.abc import Callable, Iterator, Mapping
+from dataclasses import replace
 from typing import Any
 
 from velocity._core.plurals import counted
@@ -42,6 +43,9 @@ class Validation(Destination):
         spool: Spool,
     ) -> None:
         super().__init__(settings, target, scratch, summary, ids, SeenIds(scratch))
+        if (offered := target.capabilities()) is not None:  # it may have only legacy collections
+            own = scratch.capabilities
+            scratch._backend.capabilities = replace(own, native_types=offered.native_types)
         self._spool = spool
         self._originals: dict[str, Collection | None] = {}
         self.definitions: list[tuple[str, Define]] = []
@@ -53,8 +57,8 @@ class Validation(Destination):
         define(self._db)
         self.definitions.append((name, define))
 
-    def expect_native_types(self, name: str) -> None:
-        super().expect_native_types(name)
+    def expect(self, name: str) -> None:
+        super().expect(name)
         self.collection(name)  # rejects an invalid name
 
     def define_index(self, name: str, create: Callable[[Collection], object]) -> None:
@@ -94,12 +98,8 @@ class Validation(Destination):
             return
         original = self._target.find(name)
         if original is not None:
-            copy = self._db.create_collection(
-                name,
-                original.schema,
-                consistency=original.consistency,
-                native_types=original.native_types,
-            )
+            create = self._db._create_legacy if original._is_legacy else self._db.create_collection
+            copy = create(name, original.schema, consistency=original.consistency)
             declared = {index.name for index in copy.indexes}
             for index in original.indexes:
                 if index.name not in declared:
@@ -110,7 +110,7 @@ class Validation(Destination):
     def collection(self, name: str) -> Collection:
         self._copy_definition(name)
         if name not in self._db:
-            self._db.create_collection(name, native_types=self.has_native_types(name))
+            self._db.create_collection(name)
         return self._db.collection(name)
 
     def _find(self, name: str) -> Collection | None:

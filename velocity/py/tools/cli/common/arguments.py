@@ -61,6 +61,11 @@ class Parser(argparse.ArgumentParser):
         """The options, by each of their names."""
         return {name: action for action in self.arguments for name in action.option_strings}
 
+    @property
+    def listed_options(self) -> list[str]:
+        """The names of the options that the help shows."""
+        return [name for name, each in self.options.items() if each.help != argparse.SUPPRESS]
+
     def error(self, message: str) -> NoReturn:
         message = redaction.redacted(message)
         if "arguments are required" in message and self._gives_positional("-c"):
@@ -164,7 +169,7 @@ class Parser(argparse.ArgumentParser):
             return f". Put it after the {self._command_noun}"
         if name == "--connect":
             return ". This command does not connect to a database"
-        if hint := did_you_mean(name, [each for each in self.options if each.startswith("--")]):
+        if hint := did_you_mean(name, [each for each in self.listed_options if each[:2] == "--"]):
             return hint
         if self._positional_actions() and not self.commands and not name.startswith("--"):
             return ". Put -- before an argument that starts with '-'"

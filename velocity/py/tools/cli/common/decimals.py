@@ -21,7 +21,7 @@ from velocity.py.tools.cli.common.console import print_notice
 from velocity.py.tools.cli.common.literals import FloatLiteral
 from velocity.py.tools.cli.common.values import unwrapped
 from velocity.py.tools.formats.errors import InputError
-from velocity.py.tools.formats.json_arguments import ALL_WRAPPERS, document_wrappers, query_wrappers
+from velocity.py.tools.formats.json_arguments import ALL_WRAPPERS
 from velocity.py.tools.formats.json_text import from_plain
 
 Filter = Mapping[str, Any]
@@ -37,26 +37,24 @@ _COMPARING = frozenset(("$eq", "$ne", "$gt", "$gte", "$lt", "$lte", "$cmp"))
 # The objects under these operators have the names of arguments, not of fields.
 _BRANCHING = frozenset(("$cond", "$switch"))
 _KEEPING_FIELDS = frozenset(("$match", "$sort", "$skip", "$limit", "$unwind"))
-_DECIMAL_STRING = {"$regex": r"^-?\d+\.\d+$"}  # how a model is stored without native types
+_DECIMAL_STRING = {"$regex": r"^-?\d+\.\d+$"}  # as a model has stored it in a legacy collection
 _POSITIONAL = re.compile(r"\.\$(\[\w*\])?(?=\.|$)")
 _NAMED_POSITION = re.compile(r"\.\$\[(\w+)\]")
 
 
 def filter_for(collection: Collection, filter: Any) -> Any:
     """Convert a filter, or None."""
-    return unwrapped(_typed_filter(collection, filter), collection.native_types)
+    return unwrapped(_typed_filter(collection, filter))
 
 
 def document_for(collection: Collection, id: str, fields: Mapping[str, Any]) -> Any:
     """Convert the fields that replace those of a document."""
-    typed = _Fields(collection, {"_id": id}, is_written=True).typed(fields)
-    return unwrapped(typed, collection.native_types, document_wrappers)
+    return unwrapped(_Fields(collection, {"_id": id}, is_written=True).typed(fields))
 
 
 def update_for(collection: Collection, written: Filter, update: Any) -> Any:
     """Convert an update of the documents that match `written`."""
-    typed = _Fields(collection, written, is_written=True).typed(update)
-    return unwrapped(typed, collection.native_types)
+    return unwrapped(_Fields(collection, written, is_written=True).typed(update))
 
 
 def array_filters_for(
@@ -69,8 +67,7 @@ def array_filters_for(
         for path in (fields if isinstance(fields, dict) else ())
         for found in _NAMED_POSITION.finditer(path)
     }
-    typed = _Fields(collection, written, arrays=arrays).typed(array_filters)
-    return unwrapped(typed, collection.native_types)
+    return unwrapped(_Fields(collection, written, arrays=arrays).typed(array_filters))
 
 
 def pipeline_for(collection: Collection, pipeline: Sequence[Any]) -> Any:
@@ -81,7 +78,7 @@ def pipeline_for(collection: Collection, pipeline: Sequence[Any]) -> Any:
             break
         if "$match" in stage:
             stages[at] = {**stage, "$match": _typed_filter(collection, stage["$match"])}
-    return unwrapped(stages, collection.native_types)
+    return unwrapped(stages)
 
 
 class _Fields:
@@ -123,8 +120,6 @@ class _Fields:
         The schema decides first, then the documents that are written, then the sample. A filter
         keeps a float that has a match, and also finds decimals that the sample lacks.
         """
-        if not self._collection.native_types:
-            return False
         for field in self._collection.schema or ():
             if field.name == path and field.type is not FieldType.ARRAY:
                 return field.type is FieldType.DECIMAL
@@ -200,9 +195,7 @@ class _Fields:
                     f"warning: {path!r:.80} holds a number in a string, but {value.text} is taken "
                     f'as a float. To keep a string with these digits, write "{value.text}"'
                 )
-        elif self._collection.native_types and self._exists(
-            self._selected, {path: _differing(value)}
-        ):
+        elif self._exists(self._selected, {path: _differing(value)}):
             print_notice(
                 f"warning: {path!r:.80} holds both floats and decimals, so {value.text} is taken "
                 f'as a float. To match the decimals, write {{"$numberDecimal": "{value.text}"}}'
@@ -238,7 +231,7 @@ def _typed_filter(collection: Collection, filter: Any) -> Any:
     conditions = filter.items() if isinstance(filter, dict) else ()
     with _rejecting_depth():
         others = {name: value for name, value in conditions if not list(_floats_in(value))}
-        selected = from_plain(others, query_wrappers(collection.native_types))
+        selected = from_plain(others, ALL_WRAPPERS)
     return _Fields(collection, selected).typed(filter)
 
 

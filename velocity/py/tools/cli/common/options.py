@@ -157,12 +157,9 @@ def add_unsharded(parser: Parser) -> None:
     )
 
 
-def add_native_types(parser: Parser) -> None:
-    parser.add_argument(
-        "--native-types",
-        action="store_true",
-        help="create the collection with decimals, dates and naive datetimes",
-    )
+def add_retired(parser: Parser) -> None:
+    """Accept the option that has no effect, since every new collection has these types."""
+    parser.add_argument("--native-types", action="store_true", help=argparse.SUPPRESS)
 
 
 def address_of_server(options: argparse.Namespace) -> str | None:

@@ -4,17 +4,15 @@ import argparse
 import json
 import re
 import sys
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import date, datetime
 from decimal import Decimal
-from functools import partial
 from typing import Any
 
-from velocity.py.tools.cli.common.console import print_notice
 from velocity.py.tools.cli.common.literals import with_floats
 from velocity.py.tools.cli.common.table import NUMBER, Cell, on_terminal, print_table, styled
-from velocity.py.tools.formats.json_arguments import ALL_WRAPPERS, document_wrappers, query_wrappers
-from velocity.py.tools.formats.json_text import Wrappers, dump_json, from_plain
+from velocity.py.tools.formats.json_arguments import ALL_WRAPPERS
+from velocity.py.tools.formats.json_text import dump_json, from_plain
 
 _NOT_ASCII = re.compile(r"[^\0-~]")
 _STRING = r'"(?:[^"\\]|\\.)*+"'
@@ -25,25 +23,14 @@ _TOKEN = re.compile(  # of JSON. Each group has the name of its style
 Row = Mapping[str, Any]
 
 
-def unwrapped(
-    value: Any, native_types: bool, wrappers_of: Callable[[bool], Wrappers] = query_wrappers
-) -> Any:
-    """Convert the wrappers in a parsed argument, and warn of those that stay objects."""
-    value, wrappers = with_floats(value), wrappers_of(native_types)
-    kept: dict[str, Any] = {}
-    finders = {name: partial(kept.setdefault, name) for name in ALL_WRAPPERS}
-    from_plain(value, {**finders, **wrappers})
-    for name in kept:
-        print_notice(
-            f"warning: {name} is taken as an ordinary field name, because the collection has no "
-            "native types. See --native-types and velocity migrate-types"
-        )
-    return from_plain(value, wrappers)
+def unwrapped(value: Any) -> Any:
+    """Convert the wrappers in a parsed argument."""
+    return from_plain(with_floats(value), ALL_WRAPPERS)
 
 
-def print_json(value: Any, indent: int | None = None, native_types: bool = False) -> None:
+def print_json(value: Any, indent: int | None = None) -> None:
     """Print JSON. On a terminal, escape unprintable characters, and colour it if it is indented."""
-    text = dump_json(value, indent, document_wrappers(native_types))
+    text = dump_json(value, indent, ALL_WRAPPERS)
     if on_terminal():
         text = _NOT_ASCII.sub(
             lambda c: c[0] if c[0].isprintable() else json.dumps(c[0])[1:-1], text

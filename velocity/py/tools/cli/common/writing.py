@@ -14,9 +14,8 @@ from velocity.py.tools.cli.common.database import (
 )
 from velocity.py.tools.cli.common.options import data_dir, token_of
 from velocity.py.tools.formats.errors import InputError
-from velocity.py.tools.formats.json_arguments import document_wrappers
+from velocity.py.tools.formats.json_arguments import ALL_WRAPPERS
 from velocity.py.tools.formats.json_text import from_plain
-from velocity.py.values.native import has_native
 
 
 def open_for_writing(options: argparse.Namespace, create: bool = False) -> VelocityDB:
@@ -56,16 +55,6 @@ def collection_to_write(
     nodes, but a request to create one does.
     """
     with suppress(NotFoundError, UnavailableError):  # an unknown name requires a majority
-        collection = db.collection(name)
-        if options.native_types and not collection.native_types:
-            raise InputError(
-                f"collection {name!r} exists without native types. Convert it with "
-                "velocity migrate-types"
-            )
-        return collection
-    is_native = True
-    if has_native(from_plain(values, document_wrappers(is_native))) and not is_native:
-        raise InputError("dates and naive datetimes require --native-types")
-    return db.create_collection(
-        name, if_not_exists=True, shard=not options.unsharded, native_types=is_native or None
-    )
+        return db.collection(name)
+    from_plain(values, ALL_WRAPPERS)  # an invalid wrapper must not leave an empty collection
+    return db.create_collection(name, if_not_exists=True, shard=not options.unsharded)

@@ -84,14 +84,12 @@ def run_collections(options: argparse.Namespace) -> int:
             for each in descriptions
         ]
         headings = ["collection", "documents", "consistency", "indexes"]
-        if any(each["native_types"] for each in descriptions):
-            headings.insert(-1, "native types")
-            for row, each in zip(rows, descriptions):
-                row.insert(-1, "yes" if each["native_types"] else "no")
-        if not all(each["shard"] for each in descriptions):
-            headings.insert(-1, "unsharded")
-            for row, each in zip(rows, descriptions):
-                row.insert(-1, "no" if each["shard"] else "yes")
+        marks = {"legacy": "native_types", "unsharded": "shard"}  # each applies if its key is false
+        for heading, key in marks.items():
+            if not all(each[key] for each in descriptions):
+                headings.insert(-1, heading)
+                for row, each in zip(rows, descriptions):
+                    row.insert(-1, "no" if each[key] else "yes")
         print_table(headings, rows)
     else:
         print("no collections")

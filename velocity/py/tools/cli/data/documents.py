@@ -17,7 +17,7 @@ from velocity.py.tools.cli.common.options import (
     add_command,
     add_database,
     add_json,
-    add_native_types,
+    add_retired,
     add_unsharded,
 )
 from velocity.py.tools.cli.common.values import print_json, print_result
@@ -63,7 +63,7 @@ def add_commands(commands: Any) -> None:
         help="time until the document expires (default: never)",
     )
     add_unsharded(parser)
-    add_native_types(parser)
+    add_retired(parser)
     add_json(parser)
 
     parser = add_command(
@@ -120,7 +120,7 @@ def run_get(options: argparse.Namespace) -> int:
         if document is None:
             raise _not_found(options)
         shown = with_metadata(document) if options.meta else document.fields
-        print_json(shown, indent=None if options.json else 2, native_types=collection.native_types)
+        print_json(shown, indent=None if options.json else 2)
     return 0
 
 
@@ -174,7 +174,7 @@ def run_scan(options: argparse.Namespace) -> int:
             options.limit,
         )
         for document in documents:
-            print_json(described(document, options.meta), native_types=collection.native_types)
+            print_json(described(document, options.meta))
     return 0
 
 

@@ -125,7 +125,7 @@ def run_find(options: argparse.Namespace) -> int:
         if options.json or not on_terminal():
             read = collection.cursor if _streams(db) else collection.find
             for document in read(filter, fields=fields, **page):
-                print_json(described(document, options.meta), native_types=collection.native_types)
+                print_json(described(document, options.meta))
             return 0
         limit = TABLE_LIMIT if options.limit is None else options.limit
         found = collection.find(
@@ -157,7 +157,6 @@ def run_aggregate(options: argparse.Namespace) -> int:
     writes = any(map(is_output, pipeline))
     with open_for_writing(options) if writes else open_database(options, read_only=True) as db:
         collection = collection_of(db, options.collection)
-        native_types = collection.native_types
         pipeline = pipeline_for(collection, pipeline)
         match pipeline:
             case [{"$match": dict() as filter}, *_]:
@@ -165,12 +164,12 @@ def run_aggregate(options: argparse.Namespace) -> int:
         table = on_terminal() and not options.json
         if _streams(db) and not table and not writes:
             for result in collection.aggregate_cursor(pipeline):
-                print_json(result, native_types=native_types)
+                print_json(result)
             return 0
         results = collection.aggregate(pipeline)
     if table:
         print_rows(results)
         return 0
     for result in results:
-        print_json(result, native_types=native_types)
+        print_json(result)
     return 0

@@ -50,14 +50,13 @@ def run_search(options: argparse.Namespace) -> int:
     with open_database(options, read_only=True) as db:
         collection = collection_of(db, options.collection)
         hits = collection.search(options.text, options.fields, options.limit)
-        native_types = collection.native_types
     if on_terminal() and not options.json:
         passages = [{name: _text(each) for name, each in hit.highlights.items()} for hit in hits]
         print_rows(passages, leading=[{"id": hit.id, "score": round(hit.score, 3)} for hit in hits])
         return 0
     for hit in hits:
         about = {"id": hit.id, "score": hit.score, "highlights": hit.highlights}
-        print_json({**about, "fields": hit.document.fields}, native_types=native_types)
+        print_json({**about, "fields": hit.document.fields})
     return 0
 
 

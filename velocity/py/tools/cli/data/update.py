@@ -15,7 +15,7 @@ from velocity.py.tools.cli.common.options import (
     add_command,
     add_database,
     add_json,
-    add_native_types,
+    add_retired,
     add_unsharded,
 )
 from velocity.py.tools.cli.common.values import print_result
@@ -62,7 +62,7 @@ def add_commands(commands: Any) -> None:
         "--array-filters", metavar="JSON", help="array of filters that select elements for $[name]"
     )
     add_unsharded(parser)
-    add_native_types(parser)
+    add_retired(parser)
     add_json(parser)
 
 

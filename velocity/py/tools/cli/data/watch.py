@@ -82,7 +82,7 @@ def run_watch(options: argparse.Namespace) -> int:
         printed = 0
         while printed != options.limit:
             if (event := changes.next(IDLE)) is not None:
-                print_json(_described(event), native_types=collection.native_types)
+                print_json(_described(event))
                 sys.stdout.flush()
                 printed += 1
             elif _reader_has_left():

@@ -6,7 +6,7 @@ from typing import Any
 
 from velocity.py.records.importing import ImportOptions
 from velocity.py.tools.cli.common.arguments import Parser, one_of
-from velocity.py.tools.cli.common.options import add_native_types, add_unsharded, comma_separated
+from velocity.py.tools.cli.common.options import add_retired, add_unsharded, comma_separated
 from velocity.py.tools.formats.errors import InputError
 from velocity.py.tools.formats.options import ALL_COLUMNS
 from velocity.py.tools.formats.readers import FORMATS
@@ -37,7 +37,7 @@ def add_arguments(parser: Parser) -> None:
     )
     add("--insert-only", action="store_true", help="skip documents whose id already exists")
     add_unsharded(parser)
-    add_native_types(parser)
+    add_retired(parser)
     add("--dry-run", action="store_true", help="validate, print the plan and store nothing")
     add("--clean", action="store_true", help="trim strings and normalize spaces and accents")
     add(

@@ -8,6 +8,7 @@ from dataclasses import asdict, astuple
 from typing import Any
 
 from velocity._core.errors import NotFoundError
+from velocity.py.api.backend import Capabilities
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.tools.cli.common.console import Progress, print_notice
@@ -25,7 +26,6 @@ from velocity.py.tools.cli.common.values import print_result
 from velocity.py.tools.cli.common.writing import open_for_writing
 from velocity.py.tools.cli.transfer.import_options import add_arguments, import_options
 from velocity.py.tools.console.attachment import MANIFEST
-from velocity.py.tools.formats.errors import InputError
 from velocity.py.tools.transfer.generated_ids import state_directory
 from velocity.py.tools.transfer.importing import import_files
 from velocity.py.tools.transfer.settings import settings_of
@@ -41,7 +41,7 @@ def add_commands(commands: Any) -> None:
             "import -d copy shop.jsonl.gz",
             "import -d shop people.csv -c people --id-field email",
             "import -d shop people.csv -c people --auto-id --dry-run",
-            "import -d bank may.csv -c entries --auto-id --native-types --types Amount=decimal",
+            "import -d bank may.csv -c entries --auto-id --types Amount=decimal",
         ],
         "Files written by other programs require --collection, and --id-field or --auto-id.",
     )
@@ -73,24 +73,21 @@ class _Target:
 
     def __init__(self, options: argparse.Namespace, opened: ExitStack) -> None:
         self._options, self._opened = options, opened
-        self.native_types, self.shard = options.native_types, not options.unsharded
+        self.shard = not options.unsharded
         self._db: VelocityDB | None = None
         if address_of_server(options) or os.path.exists(os.path.join(data_dir(options), MANIFEST)):
             self.open()
+
+    def capabilities(self) -> Capabilities | None:
+        return None if self._db is None else self._db.capabilities
 
     def find(self, name: str) -> Collection | None:
         if self._db is None:
             return None
         try:
-            collection = self._db.collection(name)
+            return self._db.collection(name)
         except NotFoundError:
             return None
-        if self.native_types and not collection.native_types:
-            raise InputError(
-                f"--native-types: collection {name!r} exists without native types. Convert it with "
-                "migrate_types in Python, or import into a new collection"
-            )
-        return collection
 
     def open(self) -> VelocityDB:
         if self._db is None:

@@ -16,7 +16,7 @@ from velocity.py.language.operators import UPDATE_OPERATORS
 from velocity.py.tools.cli.common.arguments import Parser
 from velocity.py.tools.cli.utilities.shell_words import JSON_TOKEN, Word, words_of
 from velocity.py.tools.formats.errors import InputError
-from velocity.py.tools.formats.json_text import NATIVE_WRAPPERS
+from velocity.py.tools.formats.json_text import WRAPPERS
 
 SAMPLE = 100  # the documents whose fields are offered, and the ids
 _FILTERS = (*FIELD_OPERATORS, "$and", "$or", "$nor", *DOCUMENT_OPERATORS)
@@ -67,7 +67,7 @@ class Completions:
             return []
         action, given = _next_argument(parser, arguments, word.is_json)
         if word.text.startswith("-") and not (action and action.option_strings):
-            return _words(parser.options, word.text)
+            return _words(parser.listed_options, word.text)
         if action is None:
             return []
         if action.choices:
@@ -104,7 +104,7 @@ def _next_argument(
 
 def _values(db: VelocityDB, action: argparse.Action, name: str, word: Word) -> Iterable[Choice]:
     if word.is_json:
-        operators = (*_FILTERS, *NATIVE_WRAPPERS, *_OPERATORS.get(action.dest, ()))
+        operators = (*_FILTERS, *WRAPPERS, *_OPERATORS.get(action.dest, ()))
         return _in_json(word.text, _fields(db, name), operators, action.dest == "pipeline")
     if action.dest in ("collection", "collections"):
         return _words(db.list_collections(), word.text)

@@ -3,7 +3,7 @@
 import json
 from typing import Any
 
-from velocity.py.tools.formats.json_text import NATIVE_WRAPPERS, to_plain
+from velocity.py.tools.formats.json_text import to_plain
 
 ELLIPSIS = "…"
 STRING_MIN = 64  # characters that are always kept, which is more than a datetime or a decimal has
@@ -20,8 +20,7 @@ def previews(length: int, body: Any, result: Any = None, error: Any = None) -> d
 
 
 def _preview(value: Any, length: int) -> str:
-    plain = to_plain(value, taken=NATIVE_WRAPPERS)
-    return json.dumps(_Budget(length).abridged(plain), ensure_ascii=False)
+    return json.dumps(_Budget(length).abridged(to_plain(value)), ensure_ascii=False)
 
 
 class _Budget:

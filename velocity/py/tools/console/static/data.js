@@ -60,7 +60,7 @@ export class Data {
         shown && badge(counted(shown.documents, "document")),
         shown && badge(`${shown.consistency} consistency`),
         shown?.shard === false && badge("unsharded"),
-        shown?.native_types && badge("native types")),
+        shown?.native_types === false && badge("legacy types")),
       choices("Collection", Object.entries(TABS).map(([each, text]) =>
         [text, link("data", {...parameters, tab: each !== "documents" && each}), each === tab]),
       "tabs"));
@@ -79,12 +79,11 @@ function summary(collections) {
       "."));
   }
   return card("Collections", table("Collections",
-    ["Name", "#Documents", "Consistency", "Indexes", "Schema", "Native types"],
+    ["Name", "#Documents", "Consistency", "Indexes", "Schema"],
     collections.map((each) => [
       el("a", {href: link("data", {collection: each.name})}, label(each.name)),
       count(each.documents), each.consistency,
-      each.indexes.map((index) => [badge(index.name), " "]), each.schema ? "Yes" : "–",
-      each.native_types ? "Yes" : "–"])));
+      each.indexes.map((index) => [badge(index.name), " "]), each.schema ? "Yes" : "–"])));
 }
 
 function indexes({indexes, json}) {

@@ -4,7 +4,6 @@ import {el} from "./dom.js";
 import {Numeral, parse, quote} from "./json.js";
 
 const PREVIEW = 160;  // characters
-const DECIMAL = /^-?[\d.]{1,50}(E[+-]\d{1,3})?$/;
 const FLOATS = {nan: "NaN", inf: "Infinity", "-inf": "-Infinity"};
 
 /** Returns a value's `type`, with the `entries` of a container or the `text` of anything else. */
@@ -17,12 +16,9 @@ export function inspect(value) {
   }
   if (Array.isArray(value)) return {type: "array", entries: [...value.entries()]};
   const [name, inner] = value.size === 1 ? [...value][0] : [];
-  // Without native types, the server does not escape an object with this name.
-  if (name === "$numberDecimal" && typeof inner === "string" && DECIMAL.test(inner)) {
-    return {type: "decimal", text: inner};
-  }
   switch (name) {
     case "$time": return {type: timeType(inner), text: inner};
+    case "$numberDecimal": return {type: "decimal", text: inner};
     case "$float": return {type: "float", text: FLOATS[inner]};
     case "$bytes": return {type: "bytes", text: `base64:${inner}`};
     case "$object": return {type: "object", entries: [...inner]};

@@ -1,7 +1,7 @@
 """Converts the columns that the core declines in `put_arrow`, by the rules of an import."""
 
 from collections.abc import Callable, Iterator, Sequence
-from datetime import datetime, tzinfo
+from datetime import tzinfo
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -11,18 +11,13 @@ from velocity._core.engine import CollectionBase, encode_field
 from velocity._core.errors import SchemaError
 from velocity.py.tools.formats.arrow.reader import documents, slices
 from velocity.py.tools.formats.arrow.values import Convert, Converters
-from velocity.py.tools.formats.conversion import non_native_value
+from velocity.py.tools.formats.conversion import in_zone
 from velocity.py.tools.formats.errors import InputError
 from velocity.py.tools.formats.notes import Notes
 from velocity.py.tools.formats.options import ReadOptions
 from velocity.py.tools.formats.spelling import keyword_spelling
 
 Put = Callable[[object, Sequence[int]], int]  # from a stream capsule and its encoded columns
-
-_NO_ZONE = (
-    'the timestamps have no time zone. Pass one, such as timezone="UTC", or use a collection with '
-    "native_types=True"
-)
 
 
 class ConvertedStream:
@@ -36,7 +31,6 @@ class ConvertedStream:
     ) -> None:
         self._target = target
         self._zone = zone
-        self._native_types = not target._is_legacy
         try:
             self._source = pyarrow.RecordBatchReader.from_stream(_Capsule(capsule))
         except pyarrow.ArrowException as error:  # such as for the 128-bit integers of Polars
@@ -95,8 +89,8 @@ class ConvertedStream:
 
     def _encoded(self, convert: Convert, array: Any) -> list[bytes]:
         values = convert(array)
-        is_final = pyarrow.types.is_timestamp(array.type) and array.type.tz
-        stored = values if is_final else map(self._stored, values)
+        is_final = not self._zone or (pyarrow.types.is_timestamp(array.type) and array.type.tz)
+        stored = values if is_final else map(partial(in_zone, zone=self._zone), values)
         return list(map(partial(encode_field, self._target), stored))
 
     def _reject_first_invalid(self, declined: Any, before: int) -> None:
@@ -105,24 +99,12 @@ class ConvertedStream:
                 raise self._rejection(number, str(row)) from None
             for name, value in row.items():
                 try:
-                    encode_field(self._target, self._stored(value))
-                except (InputError, SchemaError) as error:
+                    encode_field(self._target, in_zone(value, self._zone))
+                except SchemaError as error:
                     raise self._rejection(number, f"column {name!r}: {error}") from None
 
     def _rejection(self, row: int, reason: str) -> SchemaError:
         return SchemaError(f"collection {self._target.name!r}: row {row}, {reason}")
-
-    def _stored(self, value: Any) -> Any:
-        """Return a value as the collection stores it."""
-        if isinstance(value, dict):
-            return {name: self._stored(item) for name, item in value.items()}
-        if isinstance(value, list):
-            return [self._stored(item) for item in value]
-        if isinstance(value, datetime) and value.tzinfo is None:
-            if self._zone is None and not self._native_types:
-                raise InputError(_NO_ZONE)
-            return value.replace(tzinfo=self._zone)
-        return value if self._native_types else non_native_value(value)
 
 
 class _Capsule(NamedTuple):

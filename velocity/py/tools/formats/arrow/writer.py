@@ -35,12 +35,13 @@ def write(file: IO[bytes], selection: Selection, format: str) -> None:
         else:
             options = pyarrow.ipc.IpcWriteOptions(compression="lz4")
             writer = pyarrow.ipc.new_file(file, schema, options=options)
+        unfitted = {name for name, shape in table.columns.items() if _needs_fitting(shape)}
         rows = table.rows()
         count = max(1, min(BATCH, BATCH_BYTES * len(table) // max(table.size, 1)))
         with writer:
             while batch := [fields for _, fields in islice(rows, count)]:
                 arrays = [
-                    _array([row.get(name) for row in batch], t, selection.native_types)
+                    _array([row.get(name) for row in batch], t, name in unfitted)
                     for name, t in types.items()
                 ]
                 writer.write_table(pyarrow.table(arrays, schema=schema))
@@ -98,9 +99,13 @@ def _effects(shape: Shape, is_nested: bool) -> Iterator[str]:
         yield f"datetimes are converted to {timezone(offset)}"
 
 
-def _array(values: list[Any], kind: Any, native_types: bool) -> Any:
+def _needs_fitting(column: Shape) -> bool:
+    return any(shape.kinds & {Decimal, date} for _, shape in _parts(column, ""))
+
+
+def _array(values: list[Any], kind: Any, fits: bool) -> Any:
     import pyarrow
 
     if kind is not None:
-        return pyarrow.array([fitted(v, kind) for v in values] if native_types else values, kind)
+        return pyarrow.array([fitted(v, kind) for v in values] if fits else values, kind)
     return pyarrow.array([v if v is None else text_of(v) for v in values], pyarrow.large_string())

@@ -96,11 +96,8 @@ class Column:
         self.filled = 0
         type = options.type_of(name)
         self._is_forced = type in (*NUMBER_TYPES, *TIME_TYPES)  # even if some cells are text
-        self._second_look: Callable[[str], Shape] | None = None  # at a cell that seems to be text
-        if type in NUMBER_TYPES or options.stored_type(name) == "decimal":
-            self._second_look = amount_shape
-        elif options.native_types or options.timezone or options.stored_type(name) == "datetime":
-            self._second_look = iso_shape
+        has_amounts = type in NUMBER_TYPES or options.stored_type(name) == "decimal"
+        self._second_look = amount_shape if has_amounts else iso_shape  # at what seems to be text
         self._texts = 0
         self._blank = 0  # the first line whose cell contains only spaces
         self._bare = True  # no cell has surrounding spaces or non-ASCII characters
@@ -139,7 +136,7 @@ class Column:
             self._blank = self._blank or line
             return
         shape = shape_of(text)
-        if self._second_look and shape == TEXT:
+        if shape == TEXT:
             shape = self._second_look(text)
         self._texts += shape == TEXT
         if shape not in self.shapes:
@@ -268,16 +265,12 @@ class Column:
             is_known = options.dates or not self.kinds() & {"day2", "dotted"}
             order = options.dates if is_known else self._order(None, usual.order)
             return Decision(type, order=order)
-        if type != "string":
-            return Decision(type)
-        if self._has_dates() and options.may_hold_dates(self.name):
-            return self._dates(options, usual.order)
-        if options.stored_type(self.name) and self.is_numeric():
+        if type == "string" and options.stored_type(self.name) and self.is_numeric():
             advice = types_option(self.name, "auto")
             return self._strings_with_remedy(
                 f"the stored documents or earlier files have strings. To convert it, use {advice}"
             )
-        return Decision("string")
+        return Decision(type)
 
     def _has_dates(self) -> bool:
         return bool(self.shapes) and self.kinds() <= DATES
@@ -446,8 +439,8 @@ class Column:
         return order or "dmy"
 
     def _dates(self, options: ReadOptions, usual_order: str | None) -> Decision:
-        dates, is_native = options.dates, options.native_types or options.timezone
-        type = "naive_time" if is_native and self._first(lambda shape: shape.timed) else "date"
+        dates = options.dates
+        type = "naive_time" if self._first(lambda shape: shape.timed) else "date"
         if len({shape.order for shape in self.shapes} - {""}) > 1:
             return self._strings("some of its dates start with the day and others with the month")
         if not dates and (short := self._first(lambda shape: shape.versionlike)):
@@ -458,8 +451,9 @@ class Column:
         if order == dates or self.kinds() == {"iso"}:
             return Decision(type, order=order)
         first = next(iter(self.shapes.values()))
-        form = f"the type {type}" if options.native_types else "YYYY-MM-DD"
-        note = f"column {self.name!r}: dates are converted to {form}, such as {first.cell!r}"
+        note = (
+            f"column {self.name!r}: dates are converted to the type {type}, such as {first.cell!r}"
+        )
         if proof := self._first(lambda shape: shape.order):
             note += f", in the order {order} because of {proof}"
             note += f", despite {option('dates', dates)}" if dates else ""
@@ -490,11 +484,9 @@ def decide_all(
         )
         if is_id and type == "auto" and not is_date:
             return not column.has_integer_ids(is_export or name == ID)
-        return type == "string" and (is_id or not options.may_hold_dates(name))
+        return type == "string"
 
-    converted = [
-        each for each in columns if not is_string(each) and options.type_of(each.name) != "string"
-    ]
+    converted = [each for each in columns if not is_string(each)]
     has_month_first = any(shape.order == "mdy" for each in converted for shape in each.shapes)
     usual = Conventions(
         "," if is_export else separator,
@@ -516,19 +508,16 @@ def decide_all(
     return list(map(decide, columns))
 
 
-def padding_notes(
-    names: Sequence[str], decisions: Sequence[Decision], native_types: bool
-) -> list[str]:
+def padding_notes(names: Sequence[str], decisions: Sequence[Decision]) -> list[str]:
     """Return one note for all columns that lose trailing zeros and may hold versions."""
     padded = {name: each.padded for name, each in zip(names, decisions) if each.padded}
     if not padded:
         return []
     first, *others = padded
-    exact = f". For money, use {types_option(first, 'decimal')}" if native_types else ""
     return [
         f"column {first!r}: {padded[first]} loses its trailing zeros"
         f"{f', as do numbers in {quoted(others)}' if others else ''}. For versions or codes, use "
-        f"{types_option(first, 'string')}{exact}"
+        f"{types_option(first, 'string')}. For money, use {types_option(first, 'decimal')}"
     ]
 
 

@@ -235,7 +235,7 @@ class Delimited:
         if notes[COLUMN_NOTES_MAX:]:
             more = counted(len(notes) - COLUMN_NOTES_MAX, "more notes")
             self._notes.append(f"omitted {more} on columns")
-        self._notes += padding_notes(self._header.names, decisions, self._options.native_types)
+        self._notes += padding_notes(self._header.names, decisions)
         return decisions
 
     def _converted(self, block: Block) -> Iterator[Run | Failure]:

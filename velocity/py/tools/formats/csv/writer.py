@@ -13,7 +13,6 @@ from velocity.py.tools.formats.csv.dialect import enclosed, header_line
 from velocity.py.tools.formats.csv.inference import Column, decide_all
 from velocity.py.tools.formats.csv.tokenizer import COLUMNS_MAX, PIECE, QUOTED_EMPTY, ROW_MAX
 from velocity.py.tools.formats.errors import InputError
-from velocity.py.tools.formats.json_text import dump_json, wrappers_of
 from velocity.py.tools.formats.options import ReadOptions, types_option
 from velocity.py.tools.formats.selection import Selection, Table
 from velocity.py.tools.formats.tabular.cells import guarded, text_of
@@ -36,7 +35,7 @@ def write(file: IO[bytes], selection: Selection, separator: str) -> None:
     text = io.TextIOWrapper(file, "utf-8-sig", newline="")
     with selection.table() as table:
         text.write(header_line(list(table.columns), separator) + "\r\n")
-        options = ReadOptions(id_field=selection.id_field, native_types=selection.native_types)
+        options = ReadOptions(id_field=selection.id_field)
         columns = [Column(name, options) for name in table.columns]
         for rows in _chunks(table, selection):
             text.writelines(_line(cells, separator) for cells in rows)
@@ -63,7 +62,7 @@ def _chunks(table: Table, selection: Selection) -> Iterator[list[list[str]]]:
     """Yield the cells of the rows, in lists of limited size."""
     rows, total = [], 0
     for _, document in table.rows():
-        cells = [_cell(document.get(name), selection.native_types) for name in table.columns]
+        cells = [_cell(document.get(name)) for name in table.columns]
         size = sum(map(len, cells)) + 3 * len(cells)
         if 2 * size > ROW_MAX and size + sum(cell.count('"') for cell in cells) >= ROW_MAX:
             selection.add_warning(f"import rejects rows of more than {ROW_MAX:,} characters")
@@ -75,9 +74,7 @@ def _chunks(table: Table, selection: Selection) -> Iterator[list[list[str]]]:
     yield rows
 
 
-def _cell(value: Any, native_types: bool) -> str:
-    if isinstance(value, (list, dict)):
-        return dump_json(value, taken=wrappers_of(native_types))
+def _cell(value: Any) -> str:
     return (guarded(value) or QUOTED_EMPTY) if isinstance(value, str) else text_of(value)
 
 

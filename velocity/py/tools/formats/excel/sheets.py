@@ -18,7 +18,7 @@ from velocity.py.tools.formats.options import (
 )
 from velocity.py.tools.formats.spelling import option
 from velocity.py.tools.formats.tabular.cells import amount_shape, shape_of
-from velocity.py.tools.formats.tabular.converters import NATIVE_TYPES, NUMBER_TYPES
+from velocity.py.tools.formats.tabular.converters import NATIVE_KINDS, NUMBER_TYPES
 from velocity.py.tools.formats.tabular.header import (
     SAMPLE_ROWS,
     Header,
@@ -165,7 +165,7 @@ class _Column:
         self.filled, self.total = 0, Sum()
         self._name, self._nulls = name, options.nulls
         self._is_checked = options.type_of(name) == "auto" and not (
-            options.date_formats or options.stored_type(name) in NATIVE_TYPES
+            options.date_formats or options.stored_type(name) in NATIVE_KINDS
         )
         self._is_numeric = (
             options.type_of(name) in NUMBER_TYPES or options.stored_type(name) == "decimal"

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 
-from velocity.py.tools.formats.options import ReadOptions, named_option, types_option
+from velocity.py.tools.formats.options import named_option, types_option
 from velocity.py.tools.formats.spelling import option
 from velocity.py.tools.formats.tabular.cells import TEXT, amount_shape, iso_shape, to_time
 from velocity.py.tools.formats.tabular.date_formats import formats_of
@@ -18,7 +18,7 @@ _DAY = re.compile(
 _SIDE = re.compile(r".*[.,]\d\d ?(?:CR|DR|Cr|Dr|[CDSH])")  # credit or debit
 
 
-def advice(name: str, sample: Iterable[str], options: ReadOptions) -> str:
+def advice(name: str, sample: Iterable[str]) -> str:
     """Return a note about a column of strings, or "". `sample` has some of its distinct values."""
     stripped = list(dict.fromkeys(filter(None, map(str.strip, sample))))
     markers = [text for text in stripped if is_null_marker(text)]
@@ -30,12 +30,12 @@ def advice(name: str, sample: Iterable[str], options: ReadOptions) -> str:
         return (
             f"column {name!r} looks like amounts, such as {sided[0]!r}, but is imported as "
             "strings. To convert it, replace the marks for credit and debit with signs, and use "
-            f"{_for_amounts(name, sided, markers, options)}"
+            f"{_for_amounts(name, sided, markers)}"
         )
     if len(amounts) >= _SHARE * len(texts) > 0:
-        kind, values, remedy = "amounts", amounts, _for_amounts(name, amounts, markers, options)
+        kind, values, remedy = "amounts", amounts, _for_amounts(name, amounts, markers)
     elif len(dates) >= _SHARE * len(texts) > 0:
-        kind, values, remedy = "dates", dates, _for_dates(name, dates, options)
+        kind, values, remedy = "dates", dates, _for_dates(name, dates)
     else:
         return ""
     if not remedy:
@@ -50,10 +50,10 @@ def advice(name: str, sample: Iterable[str], options: ReadOptions) -> str:
     )
 
 
-def _for_amounts(name: str, texts: list[str], markers: list[str], options: ReadOptions) -> str:
+def _for_amounts(name: str, texts: list[str], markers: list[str]) -> str:
     if all(text.lstrip("-").isdigit() for text in texts):  # otherwise meant as strings, or too long
         return types_option(name, "int") if markers else ""
-    return types_option(name, "decimal" if options.native_types else "float")
+    return types_option(name, "decimal")
 
 
 def are_codes(sample: Iterable[str]) -> bool:
@@ -71,13 +71,11 @@ def are_codes(sample: Iterable[str]) -> bool:
 
 
 def are_iso_dates(texts: Sequence[str]) -> bool:
-    """Return whether the texts have the form in which dates are stored without native types."""
+    """Return whether the texts have the form in which a legacy collection holds dates."""
     return bool(texts) and all(iso_shape(text).kind == "iso" for text in texts)
 
 
-def _for_dates(name: str, texts: list[str], options: ReadOptions) -> str:
-    if not options.native_types and are_iso_dates(texts):
-        return ""
+def _for_dates(name: str, texts: list[str]) -> str:
     with suppress(ValueError):
         aware = [to_time(text, None).tzinfo is not None for text in texts]
         if any(aware):

@@ -7,7 +7,7 @@ from decimal import Decimal
 from typing import Any
 
 from velocity.py.tools.formats.errors import InputError
-from velocity.py.tools.formats.json_text import load_json, wrappers_of
+from velocity.py.tools.formats.json_text import load_json
 from velocity.py.tools.formats.options import ALL_COLUMNS, ReadOptions, null_advice, types_option
 from velocity.py.tools.formats.spelling import option
 from velocity.py.tools.formats.tabular import date_formats
@@ -15,7 +15,6 @@ from velocity.py.tools.formats.tabular.amounts import split_currency
 from velocity.py.tools.formats.tabular.cells import (
     VALUE_MAX,
     digits_of,
-    to_date,
     to_float,
     to_int,
     to_time,
@@ -23,7 +22,7 @@ from velocity.py.tools.formats.tabular.cells import (
 
 NUMBER_TYPES = ("int", "float", "decimal")
 TIME_TYPES = ("date", "naive_time", "datetime")
-NATIVE_TYPES = ("decimal", "date", "naive_time")
+NATIVE_KINDS = ("decimal", "date", "naive_time")
 TYPES = ("string", *NUMBER_TYPES, "bool", *TIME_TYPES, "json", "auto")
 
 _BOOLEANS = {
@@ -121,9 +120,7 @@ class Converter:
             date_formats.parse(cell, self._format) if self._format else to_time(cell, self._order)
         )
 
-    def _date(self, cell: str) -> date | str:
-        if not (self._options.native_types or self._format):
-            return to_date(cell, self._order)  # the string keeps a time of day as it is written
+    def _date(self, cell: str) -> date:
         value = self._time(cell)
         if value.tzinfo or value.time() != time():
             remedy = types_option(self._name, "datetime" if value.tzinfo else "naive_time")
@@ -142,7 +139,7 @@ class Converter:
 
     def _json(self, cell: str) -> Any:
         try:
-            return load_json(cell, wrappers_of(self._options.native_types))
+            return load_json(cell)
         except InputError as error:
             if self._options.origin_of(self._name) == "model":
                 return cell  # its serializer may write a list as text, which its validator reads
@@ -153,8 +150,7 @@ def dated(name: str, type: str, first: str, options: ReadOptions) -> tuple[str, 
     """Return the type of a column and its --date-format, if one applies, given its first cell."""
     named = options.date_formats.get(name)
     format = named or options.date_formats.get(ALL_COLUMNS)
-    # Without native types, a schema declares dates as strings.
-    is_open = type == "auto" or (type == "string" and options.may_hold_dates(name))
+    is_open = type == "auto"
     if not format or not (is_open or type in TIME_TYPES):
         return type, None
     if not named and not date_formats.fits(first, format):
