@@ -113,5 +113,5 @@ def test_native_operands_are_parameters(db, sales):
         run(sales, Decimal("NaN"))
     filter = {"$expr": {"$lt": [{"$add": ["$net", 9]}, Decimal("0.07")]}}
     assert sales.count(filter) == 1
-    with pytest.raises(QueryError, match="native_types"):
-        db.create_collection("legacy", native_types=False).count(filter)
+    with pytest.raises(QueryError, match="migrate_types"):
+        db._create_legacy("legacy").count(filter)

@@ -182,19 +182,15 @@ def test_buckets(things):
     assert run(things, [D("0.10"), 3.0], stage, "_id") == bounds
 
 
-def test_a_cached_pipeline_follows_a_recreated_collection():
-    union = {"$unionWith": {"coll": "other", "pipeline": [{"$set": {"v": {"$toDecimal": "$v"}}}]}}
+def test_a_cached_pipeline_checks_a_recreated_collection():
+    union = {"$unionWith": {"coll": "other", "pipeline": [{"$set": {"v": D("0.1")}}]}}
     with velocity.open() as db:
         source = db.create_collection("source")
-        for native_types in (False, True, True, False):
-            db.create_collection("other", native_types=native_types).put("a", {"v": "0.1"})
-            assert source.aggregate([union])[0]["v"] == (D("0.1") if native_types else 0.1)
+        for _ in range(2):
+            db.create_collection("other").put("a", {})
+            assert source.aggregate([union])[0]["v"] == D("0.1")
             db.drop_collection("other")
-
-
-def test_without_native_types_a_decimal_equals_no_number():
-    with velocity.open() as db:
-        db.create_collection("legacy").put("a", {"n": 2})
-        assert not db["legacy"].count({"$jsonSchema": {"properties": {"n": {"enum": [D(2)]}}}})
-        compare = {"collection": "legacy", "id": "a", "fields": {"n": D(2)}}
-        assert not db.transact([compare], []).succeeded
+            db._create_legacy("other").put("a", {})
+            with pytest.raises(velocity.QueryError, match="migrate_types"):
+                source.aggregate([union])
+            db.drop_collection("other")

@@ -160,7 +160,7 @@ def test_signatures_of_collection_methods(name):
 def test_signature_of_create_collection():
     given = parameters(velocity.VelocityDB.create_collection)
     assert given[:7] == ["self", "name", "schema", "*", "consistency", "if_not_exists", "shard"]
-    assert given[7:] == ["native_types", "type", "id_field", "version_field", "revision_field"]
+    assert given[7:] == ["type", "id_field", "version_field", "revision_field", "retired"]
 
 
 # --- stubs ------------------------------------------------------------------------------------

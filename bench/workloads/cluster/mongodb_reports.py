@@ -106,7 +106,7 @@ def load(db: velocity.VelocityDB, sharded: Callable[[str], Any], count: int) -> 
     plain = {}
     with velocity.open() as source:
         for name in ("customers", "orders", "sales"):
-            collection = source.create_collection(name, native_types=name == "sales")
+            collection = source.create_collection(name)
             collection.put_many(documents(name, count))
             plain[name] = sharded(name)
             rows = ({"_id": id, **as_bson(fields)} for id, fields in documents(name, count))

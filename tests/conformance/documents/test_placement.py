@@ -28,7 +28,7 @@ def test_it_survives_changes_of_the_definition(db):
 
 @pytest.mark.needs("atomic", "native_types")
 def test_it_survives_a_rename_and_a_migration(db):
-    db.create_collection("old", shard=False, native_types=False).put("a", {"price": "1.5"})
+    db._create_legacy("old", shard=False).put("a", {"price": "1.5"})
     db.rename_collection("old", "new")
     assert not db["new"].migrate_types({"price": "decimal"}).shard
     assert not db.create_collection("native", shard=False).shard

@@ -2,7 +2,7 @@
 
 import functools
 from collections import OrderedDict, namedtuple
-from datetime import UTC, date, datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 from decimal import Decimal
 from zoneinfo import ZoneInfo
 
@@ -181,8 +181,7 @@ WRONG = [
     ({"n": 2**63}, ["n"]),
     ({"n": -(2**63) - 1}, ["n"]),
     ({"n": 10**400}, ["n"]),
-    ({"when": datetime(2024, 1, 1)}, ["when", "zone"]),
-    ({"when": date(2024, 1, 1)}, ["when", "date"]),
+    ({"when": timedelta(1)}, ["when", "timedelta"]),
     ({"n": {1, 2}}, ["n", "set"]),
     ({"n": Decimal(1)}, ["n", "Decimal"]),
     ({"n": 1j}, ["n", "complex"]),

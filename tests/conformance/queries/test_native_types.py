@@ -191,7 +191,7 @@ def test_monthly_report(orders):
 
 
 def test_a_join_compares_values_across_kinds_of_collections(db, orders):
-    legacy = db.create_collection("legacy")
+    legacy = db._create_legacy("legacy")
     legacy.put_many([("text", {"n": "19.90"}), *((str(n), {"n": n}) for n in range(100))])
     legacy.create_index("n")
     join = {"from": "legacy", "localField": "net", "foreignField": "n", "as": "m"}
@@ -205,22 +205,21 @@ def test_a_join_compares_values_across_kinds_of_collections(db, orders):
         same(legacy.aggregate([{"$lookup": back | more}, matched, total])[0]["sum"], D("2.00"))
 
 
-def test_operands_follow_the_queried_collection(scratch):
-    db = scratch.open(default=str)
-    for name in ("native", "legacy"):
-        db.create_collection(name, native_types=name == "native").put("a", {"v": D("0.10")})
-    convert = {"$project": {"v": {"$toDecimal": "$v"}}}
-    for stages in 2 * [[convert], [{"$match": {"v": D("0.10")}}, convert]]:
-        for first, second, step in ("native", "legacy", 1), ("legacy", "native", -1):
-            union = {"$unionWith": {"coll": second, "pipeline": stages}}
-            same(
-                [row["v"] for row in db[first].aggregate([*stages, union])],
-                [D("0.10"), 0.1][::step],
-            )
+def test_a_pipeline_converts_the_strings_of_a_legacy_collection(scratch):
+    db = scratch.open()
+    db.create_collection("native").put("a", {"v": D("0.10")})
+    db._create_legacy("legacy").put("a", {"v": "0.10"})
+    stages = {
+        "native": [{"$match": {"v": D("0.10")}}],
+        "legacy": [{"$project": {"v": {"$toDecimal": "$v"}}}],
+    }
+    for first, second in 2 * [("native", "legacy"), ("legacy", "native")]:
+        union = {"$unionWith": {"coll": second, "pipeline": stages[second]}}
+        same([row["v"] for row in db[first].aggregate([*stages[first], union])], 2 * [D("0.10")])
 
 
 @pytest.mark.needs("pipeline_outputs")
-def test_out_inherits_native_types(db, orders):
+def test_an_output_has_native_types(db, orders):
     for stage in ("$out", "$merge"):
         orders.aggregate([{"$group": {"_id": "$day", "v": {"$sum": "$net"}}}, {stage: stage[1:]}])
         assert db[stage[1:]].native_types
@@ -229,24 +228,24 @@ def test_out_inherits_native_types(db, orders):
 
 @pytest.mark.needs("pipeline_outputs")
 def test_native_values_cannot_be_written_to_a_legacy_collection(db, orders):
-    legacy = db.create_collection("legacy")
+    legacy = db._create_legacy("legacy")
     for stage in (
         {"$out": "legacy"},
         {"$merge": "legacy"},
         {"$merge": {"into": "legacy", "on": "net"}},
     ):
-        with pytest.raises(SchemaError, match="native_types"):
+        with pytest.raises((QueryError, SchemaError), match="migrate_types"):
             orders.aggregate([stage])
-    with pytest.raises(SchemaError, match="native_types"):
-        legacy.aggregate([{"$unionWith": "orders"}, {"$out": "new"}])
-    assert len(legacy) == 0 and "new" not in db.list_collections()
+    assert len(legacy) == 0
+    legacy.aggregate([{"$unionWith": "orders"}, {"$out": "new"}])
+    assert db["new"]["a"]["net"] == D("19.90")
     orders.aggregate([{"$project": {"net": {"$toString": "$net"}}}, {"$out": "legacy"}])
     assert legacy["a"]["net"] == "19.90"
 
 
 @pytest.mark.parametrize("value", [D(2), DAY, NOON])
 def test_a_legacy_collection_rejects_native_operands(scratch, value):
-    legacy = scratch.open().create_collection("legacy")
+    legacy = scratch.open()._create_legacy("legacy")
     legacy.put("a", {"n": 2, "list": [2]})
     for filter in {"n": value}, {"$expr": {"$eq": [{"$add": ["$n"]}, value]}}:
         with pytest.raises(QueryError):

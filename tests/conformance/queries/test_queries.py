@@ -120,7 +120,7 @@ def test_unstorable_filter_value_is_rejected(jobs):
     jobs.create_index("n")
     for _ in range(2):
         jobs.find_one({"n": 1})
-        for value in (2**70, "\ud800", object(), datetime(2020, 1, 1)):
+        for value in (2**70, "\ud800", object(), 1j):
             with pytest.raises(QueryError):
                 jobs.find_one({"n": value})
         assert jobs.find_one({"n": "x" * 5000}) is None

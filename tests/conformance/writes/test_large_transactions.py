@@ -26,11 +26,11 @@ class Model:
     """A transaction, and a dict of what it must see."""
 
     def __init__(self, db, seed, native_types):
-        self.queries, self.native_types = RandomQueries(seed, native_types), native_types
+        self.queries = RandomQueries(seed, native_types)
         self.rng, self.token, self.scans = self.queries.random, 0, []
         self.paths = ["number", "text", "time", "tags", *self.rng.sample(PATHS, 4)]
         self.state = {id: self.document() for id in IDS[::3]}
-        unchecked(db.create_collection("c", native_types=native_types).put_many, self.state)
+        unchecked(db.create_collection("c").put_many, self.state)
         self.tx = db.transaction()
 
     def document(self):
@@ -77,7 +77,7 @@ class Model:
     def _query(self):
         rng, tx, filter = self.rng, self.tx, self.filter()
         try:
-            compiled = Filter(filter, self.native_types)
+            compiled = Filter(filter)
         except QueryError:
             with pytest.raises(QueryError):
                 tx.find_one("c", filter)

@@ -1,9 +1,8 @@
 """Unsupported values, their error messages, and Python code that interferes with encoding."""
 
 import collections.abc
-import decimal
 import re
-from datetime import date, datetime, timedelta, timezone, tzinfo
+from datetime import datetime, timedelta, timezone, tzinfo
 
 import pytest
 
@@ -43,8 +42,6 @@ def test_error_reports_the_path_of_the_value(codec, fields, path):
     [
         object(),
         1j,
-        decimal.Decimal(1),
-        date(2020, 1, 1),
         bytearray(b"x"),
         memoryview(b"x"),
         len,
@@ -70,15 +67,13 @@ def test_lone_surrogates(codec, text):
     assert "lone surrogate" in error_message(codec, {"a": {text: 1}})
 
 
-def test_naive_datetimes_are_rejected(codec):
+def test_a_datetime_without_an_offset_is_naive(codec):
     class Nowhere(tzinfo):
         def utcoffset(self, when):
             return None
 
-    assert "v: naive datetimes are not supported" in error_message(
-        codec, {"v": datetime(2020, 1, 1)}
-    )
-    assert "naive datetimes" in error_message(codec, {"v": datetime(2020, 1, 1, tzinfo=Nowhere())})
+    body = codec.encode({"v": datetime(2020, 1, 1, tzinfo=Nowhere())})
+    assert codec.decode(body)["v"].tzinfo is None
 
 
 def test_field_names_must_be_strings(codec):

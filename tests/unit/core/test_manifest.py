@@ -77,9 +77,9 @@ def _no_faults_left():
     fault_clear()
 
 
-def seal(payload, *, magic=b"VELMANI1", version=2):
+def seal(payload, *, magic=b"VELMANI1", version=3):
     """Return a manifest with this payload and a valid checksum."""
-    checksum = xxhash.xxh3_64_intdigest(payload, len(payload))
+    checksum = xxhash.xxh3_64_intdigest(payload, (version == 3) << 32 | len(payload))
     header = magic + struct.pack("<IIQ", version, len(payload), checksum)
     return (header if version == 1 else header.ljust(HEADER, b"\0")) + payload
 
@@ -97,7 +97,7 @@ def append(data, *entries):
     return data
 
 
-def python_payload(m, version=2):
+def python_payload(m, version=3):
     def string(b):
         return struct.pack("<I", len(b)) + b
 
@@ -159,6 +159,7 @@ def without_addresses(m):
 def test_round_trip_and_bytes(manifest):
     assert manifest_encode(manifest) == seal(python_payload(manifest))
     assert manifest_decode(manifest_encode(manifest)) == manifest
+    assert manifest_decode(seal(python_payload(manifest), version=2)) == manifest
     of_format_1 = seal(python_payload(manifest, version=1), version=1)
     assert manifest_decode(of_format_1) == without_addresses(manifest)
 
@@ -243,7 +244,7 @@ def test_every_bit_flip_is_rejected():
             manifest_decode(bytes(damaged))
 
 
-@pytest.mark.parametrize("version", [1, 3])
+@pytest.mark.parametrize("version", [1, 2])
 def test_change_to_another_valid_version_is_reported_at_the_version(version):
     damaged = bytearray(manifest_encode(MANIFEST))
     damaged[8] = version

@@ -66,7 +66,7 @@ def python_frame(seq, lag, ops, *, count=None, more=0, salt=SALT):
     return struct.pack("<II", 24 + len(body) + more, h & 0xFFFFFFFF) + head + body
 
 
-def python_header(h, *, magic=b"VELSEG01", version=2, tail=b""):
+def python_header(h, *, magic=b"VELSEG01", version=3, tail=b""):
     head = magic + struct.pack(
         "<IIQQQQ", version, h["kind"], h["id"], h["base_seq"], h["durable_seq"], h["salt"]
     )

@@ -145,10 +145,10 @@ def test_the_limit_is_exact(value):
     assert codec.field_key(body, "v", len(key) - 1) is None
 
 
-@pytest.mark.parametrize("value", [object(), 2**63, "\ud800", datetime(2024, 1, 1), {1: 2}, {1}])
+@pytest.mark.parametrize("value", [object(), 2**63, "\ud800", 1j, {1: 2}, {1}])
 def test_unsupported_values_are_rejected(value):
     with pytest.raises(SchemaError):
-        order_key(value, False, False)  # without native types
+        order_key(value)
 
 
 def test_bytes_0_and_1_in_strings_are_escaped():

@@ -18,6 +18,7 @@ from velocity import CorruptionError, NotFoundError, SchemaError, StorageError
 from velocity.py.embedded.metadata import change_metadata, pack, read_metadata, unpack
 
 INDIA = timezone(timedelta(hours=5, minutes=30))
+NEW = {"native_types": True}
 METADATA = {
     "schema": {
         "fields": {
@@ -46,7 +47,7 @@ def test_invalid_metadata_is_rejected():
 
 
 def test_metadata_is_created_changed_and_dropped(users, db):
-    assert read_metadata(users) == {}
+    assert read_metadata(users) == NEW
     db._backend.engine.create_collection("described", 0, pack(METADATA))
     described = db["described"]
     assert read_metadata(described) == METADATA
@@ -58,7 +59,7 @@ def test_metadata_is_created_changed_and_dropped(users, db):
     with pytest.raises(NotFoundError):
         change_metadata(described, lambda m: m.update(METADATA))
     db.create_collection("described")
-    assert read_metadata(db["described"]) == {}
+    assert read_metadata(db["described"]) == NEW
 
 
 def test_metadata_survives_reopening(durable):
@@ -68,7 +69,7 @@ def test_metadata_survives_reopening(durable):
     db._backend.engine.create_collection("others", 0, pack({"a": 1}))
     for _ in range(2):
         db = durable.reopen(db)
-        assert read_metadata(db["users"]) == METADATA
+        assert read_metadata(db["users"]) == NEW | METADATA
         assert read_metadata(db["others"]) == {"a": 1}
         db["users"].put("u", {})
         db.compact()
@@ -83,7 +84,7 @@ def test_metadata_change_survives_a_crash(durable):
         change_metadata(users, lambda m, n=n: m.update(METADATA, n=n))
         crashed = Store(durable.mode, image(durable.path, durable.path.parent / f"crashed{n}"))
         with crashed.open() as found:
-            assert read_metadata(found["users"]) == METADATA | {"n": n}
+            assert read_metadata(found["users"]) == NEW | METADATA | {"n": n}
             assert f"u{n}" in found["users"]
         crashed.verify()
 
@@ -96,13 +97,13 @@ def test_failed_store_changes_nothing(persistent, point):
     db.flush()
     with fault(point, errno.EIO), pytest.raises(StorageError):
         change_metadata(users, dict.clear)
-    assert read_metadata(users) == METADATA
+    assert read_metadata(users) == NEW | METADATA
     try:
         persistent.close()
     except StorageError:
         pass  # close reports the failed sync
     with persistent.open() as db:
-        assert read_metadata(db["users"]) == METADATA
+        assert read_metadata(db["users"]) == NEW | METADATA
 
 
 def test_size_limit_and_corruption(users, db):
@@ -123,7 +124,7 @@ def test_changes_by_many_threads_are_all_kept(users):
             change_metadata(users, partial(_add, f"{number} {n}"))
 
     run_threads(worker, 4)
-    assert len(read_metadata(users)) == 80
+    assert len(read_metadata(users)) == len(NEW) + 80
 
 
 def _add(key, metadata):

@@ -115,7 +115,9 @@ def report(db):
 
 
 def metadata(items):
-    return metadata_of(items.backend.entry_of(items))
+    stored = metadata_of(items.backend.entry_of(items))
+    assert stored["native_types"]
+    return {name: each for name, each in stored.items() if name != "native_types"}
 
 
 def test_many_callers_share_one_scan(db, items):
@@ -265,9 +267,11 @@ def test_compact_discards_an_abandoned_check(db, items, stopped, monkeypatch):
 
 @pytest.mark.parametrize("remedy", [lambda db: db.compact(), lambda db: db["items"].evolve(FREE)])
 def test_a_pending_definition_without_a_lease(db, items, remedy):
-    pending = {"definition": pack_definition({"schema": FREE.to_dict()}), "violation": None}
-    left = pack_definition({PENDING: {"token": pending}})
-    assert items.backend.commit([Change(items.number, b"", new_metadata=left)])
+    entry = items.backend.entry_of(items)
+    new = metadata_of(entry)
+    pending = {"definition": pack_definition(new | {"schema": FREE.to_dict()}), "violation": None}
+    left = pack_definition(new | {PENDING: {"token": pending}})
+    assert items.backend.commit([Change(items.number, entry.metadata, new_metadata=left)])
     items.put("new", {})
     assert "was abandoned, and slows writes" in report(db)
     remedy(db)

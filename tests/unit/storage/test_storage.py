@@ -105,7 +105,10 @@ def test_timestamps_increase_across_a_delete_with_clock_skew(connect):
     ahead = time.time_ns() + HOUR
 
     def insert_and_delete():
-        put = Change(other.number, b"", puts=[Record("a", {}, 1, ahead, ahead, 0)], stamp=ahead)
+        metadata = other.backend.entry_of(other).metadata
+        put = Change(
+            other.number, metadata, puts=[Record("a", {}, 1, ahead, ahead, 0)], stamp=ahead
+        )
         assert other.backend.commit([put])
         assert other.delete("a")
 

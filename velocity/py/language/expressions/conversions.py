@@ -284,7 +284,7 @@ def _declare(name: str, target: str, description: str) -> None:
 
 _declare("$toBool", "bool", "False for 0 and `False`, otherwise true.")
 _declare("$toDate", "date", "From a string, or milliseconds since 1970.")
-_declare("$toDecimal", "decimal", "To a decimal, or without native types to a float.")
+_declare("$toDecimal", "decimal", "To a decimal.")
 _declare("$toDouble", "double", "To a float.")
 _declare("$toInt", "int", "To a 32-bit or 64-bit integer, truncating.")
 _declare("$toLong", "long", "To a 32-bit or 64-bit integer, truncating.")
