@@ -1,14 +1,15 @@
 """FieldRule: the values that a model's field accepts, and its default."""
 
 import dataclasses
-import types
 from collections.abc import Callable, Iterator
 from dataclasses import MISSING
 from datetime import datetime
-from functools import cached_property, lru_cache, partial
-from typing import Any, NamedTuple, Union, get_args, get_origin
+from functools import cache, cached_property, lru_cache, partial
+from types import NoneType
+from typing import Any, NamedTuple
 
-from velocity.py.schema.model_fields import declared_fields, hints_of, is_qualified, is_typed_dict
+from velocity.py.schema import hints
+from velocity.py.schema.model_fields import declared_fields
 from velocity.py.schema.models import Reader, value_reader
 from velocity.py.schema.places import Place
 from velocity.py.schema.stored import NATIVE, codec_of, is_pydantic
@@ -38,15 +39,14 @@ class FieldRule:
     def __init__(
         self, hint: Any, read: Reader | None, default: Any, is_plain: bool, library: str | None
     ) -> None:
-        options = get_args(hint) if get_origin(hint) is Union else (hint,)
-        others = [each for each in options if each is not types.NoneType]
+        options = hints.members(hint)
+        others = [each for each in options if each is not NoneType]
         self.is_union = len(others) != 1
-        hint = Any if self.is_union else others[0]
-        if is_qualified(hint):
-            hint, is_plain = get_args(hint)[0], False
-        self.kind: Any = get_origin(hint) or hint
+        self._member = Any if self.is_union else others[0]
+        self.kind: Any = hints.class_of(self._member) or self._member
+        is_plain &= library == "standard" or not hints.is_annotated(hint)
         self.read, self.default, self.is_plain = read, default, is_plain and read is not None
-        self._arguments, self._library = get_args(hint), library
+        self._library = library
         is_scalar = self.is_plain and self.kind in (str, int, float, bool, bytes, datetime)
         self._certain = frozenset(options if is_scalar else ())
 
@@ -82,14 +82,11 @@ class FieldRule:
     def fields(self) -> dict[str, FieldRule]:
         """The rules of a model's fields by their stored names. Empty if these are not known."""
         library = _library_of(self.kind)
-        if library is None or self._arguments:
+        if library is None or (library == "pydantic" and self._member is not self.kind):
             return {}
         is_separable = self.is_plain and self._library in (library, "standard")
-        try:
-            is_separable &= not _runs_own_code(self.kind)
-            return dict((_pydantic if library == "pydantic" else _others)(self.kind, is_separable))
-        except NameError:  # a nested class that only pydantic can resolve
-            return {}
+        is_separable &= not _runs_own_code(self.kind)
+        return dict((_pydantic if library == "pydantic" else _others)(self._member, is_separable))
 
     def certain_fields(self) -> dict[str, Certain] | None:
         """Return the values that each field keeps as they are, or None if one has no such test."""
@@ -106,7 +103,7 @@ class FieldRule:
         """The rule for the elements of a list or a set, or for the values of a dict."""
         if self.kind not in (list, set, frozenset, dict):
             return None
-        *keys, hint = self._arguments or (Any,)
+        *keys, hint = hints.entry_hints(self._member) or hints.item_hints(self._member) or [Any]
         outer, is_dict = self.read, self.kind is dict
 
         def read(value: Any) -> Any:
@@ -115,13 +112,15 @@ class FieldRule:
             [item] = made.values() if is_dict else made
             return item
 
-        is_separable = self.is_plain and keys in ([], [str])
+        is_separable = self.is_plain and keys in ([], [str], [Any])
         default = None if is_dict else MISSING
         return FieldRule(hint, read if is_separable else None, default, True, self._library)
 
     @cached_property
     def forbids_extras(self) -> bool:
-        """Whether the model rejects undeclared fields."""
+        """Whether the model rejects undeclared fields, or some values of them."""
+        if hints.is_typed_dict(self.kind):
+            return hints.extra_items(self._member) is not None
         if is_pydantic(self.kind):
             return bool(codec_of(self.kind).extra == "forbid")
         config = getattr(self.kind, "__struct_config__", None)
@@ -134,7 +133,7 @@ class FieldRule:
         They must not overwrite a value that may come from an attribute that is not stored, such as
         the hash of an excluded password.
         """
-        place = Place([self.kind], NATIVE)
+        place = Place([self._member], NATIVE)
         return place.has_computed and not place.has_unstored
 
     def walk(self, path: str) -> Iterator[tuple[FieldRule, str, FieldRule | None]]:
@@ -142,7 +141,11 @@ class FieldRule:
         parent = self
         for name in path.split("."):
             is_position = name.isdigit() or name.startswith("$")
+            outer = []  # a list may contain itself
             while parent.item and parent.kind is not dict and not is_position:
+                if parent._member in outer:
+                    break
+                outer.append(parent._member)
                 parent = parent.item
             rule = parent.item or parent.fields.get(name)
             yield parent, name, rule
@@ -167,7 +170,7 @@ def _library_of(kind: Any) -> str | None:
         return "pydantic"
     if hasattr(kind, "__struct_fields__"):
         return "msgspec"
-    return "standard" if dataclasses.is_dataclass(kind) or is_typed_dict(kind) else None
+    return "standard" if dataclasses.is_dataclass(kind) or hints.is_typed_dict(kind) else None
 
 
 def _config_of(model: Any) -> Any:
@@ -182,11 +185,13 @@ def _runs_own_code(model: Any) -> bool:
         return False
     kind: Any = model
     code = getattr(kind.__init__, "__code__", None)
-    is_generated = code is not None and code.co_filename == "<string>"
-    has_inputs = any(type(each) is dataclasses.InitVar for each in hints_of(kind).values())
+    if code is None or code.co_filename != "<string>":  # it is not generated
+        return True
+    fields = sum(each.init for each in dataclasses.fields(kind))
+    has_inputs = code.co_argcount + code.co_kwonlyargcount > 1 + fields  # an InitVar
     is_frozen = kind.__dataclass_params__.frozen
     has_setter = not is_frozen and kind.__setattr__ is not object.__setattr__
-    return not is_generated or has_inputs or has_setter
+    return has_inputs or has_setter
 
 
 def _has_post_init(model: Any) -> bool:
@@ -230,15 +235,24 @@ def _pydantic(model: Any, is_separable: bool) -> Iterator[tuple[str, FieldRule]]
         yield codec.stored_name(name, field), rule
 
 
-def _others(model: Any, is_separable: bool) -> Iterator[tuple[str, FieldRule]]:
+def _others(member: Any, is_separable: bool) -> Iterator[tuple[str, FieldRule]]:
+    model = hints.class_of(member)
     library = _library_of(model)
-    for name, hint, value, factory, _ in declared_fields(model):
+    for name, hint, value, factory, _ in declared_fields(member):
         default = _default(value, factory)
-        read: Reader | None = value_reader(hint) if is_separable else None
+        read: Reader | None = None
         if library == "msgspec":
             import msgspec
 
             default = None if default is msgspec.UNSET else default
-            is_tag = name == model.__struct_config__.tag_field
-            read = None if read is None or is_tag else partial(msgspec.convert, type=hint)
+            if is_separable and name != model.__struct_config__.tag_field:
+                read = partial(msgspec.convert, type=hint)
+        elif is_separable:
+            read = _on_first_use(hint)
         yield name, FieldRule(hint, read, default, True, library)
+
+
+def _on_first_use(hint: Any) -> Reader:
+    """Each field of a recursive model would otherwise build the readers of all its classes."""
+    reader = cache(lambda: value_reader(hint))
+    return lambda value: reader()(value)

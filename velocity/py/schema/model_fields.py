@@ -1,39 +1,33 @@
 """Derives schema fields from a dataclass, pydantic model, msgspec Struct or TypedDict."""
 
-import collections.abc
 import dataclasses
-import typing
 from collections.abc import Iterator, Mapping
 from datetime import date, datetime, timedelta
 from decimal import Decimal
 from enum import Enum
-from typing import Annotated, Any, Literal, NamedTuple, Union, get_args, get_origin
+from types import NoneType
+from typing import Any, NamedTuple
 
 from velocity._core.errors import SchemaError
+from velocity.py.schema import hints
 from velocity.py.schema.field_type import FieldType
-from velocity.py.schema.stored import NATIVE, codec_of, is_pydantic
+from velocity.py.schema.stored import NATIVE, codec_of
 from velocity.py.schema.text_types import TEXT_TYPES
 
 _SETTINGS = ("indexed", "unique", "fulltext", "required", "type")
-_QUALIFIERS = ("Final", "NotRequired", "ReadOnly", "Required")
 _FACTORIES: tuple[Any, ...] = (list, dict, tuple, set, str, bytes, int, float, bool)
-# Order matters: a bool is an int, and a str is a Sequence.
+# Order matters: a bool is an int.
 _TYPES: tuple[tuple[Any, FieldType], ...] = (
     (bool, FieldType.BOOL),
     (int, FieldType.INT),
     (float, FieldType.FLOAT),
     (str, FieldType.STRING),
-    (bytes, FieldType.BYTES),
+    ((bytes, bytearray), FieldType.BYTES),
     (datetime, FieldType.TIME),
     (tuple(TEXT_TYPES), FieldType.STRING),
-    ((list, tuple, set, frozenset, collections.abc.Sequence), FieldType.ARRAY),
-    ((dict, collections.abc.Mapping), FieldType.OBJECT),
+    (Mapping, FieldType.OBJECT),
 )
 _NATIVE_TYPES = {Decimal: FieldType.DECIMAL, timedelta: FieldType.DECIMAL, date: FieldType.DATE}
-_CONSTRAINED = {  # pydantic's names
-    **dict.fromkeys(("PastDate", "FutureDate"), date),
-    **dict.fromkeys(("AwareDatetime", "NaiveDatetime", "PastDatetime", "FutureDatetime"), datetime),
-}
 _JSON_TYPES = {
     "string": FieldType.STRING,
     "integer": FieldType.INT,
@@ -54,21 +48,15 @@ class _Declared(NamedTuple):
 
 def model_fields(model: type) -> Iterator[tuple[str, dict[str, Any]]]:
     """Yield each field's name and its add_field arguments. Raises SchemaError if unsupported."""
-    try:
-        declared = declared_fields(model)
-    except NameError as error:
-        raise SchemaError(
-            f"cannot resolve the type annotations of {model.__name__}: {error}"
-        ) from None
-    for field in declared:
+    for field in declared_fields(model):
         settings = {key: value for key, value in field.settings.items() if key in _SETTINGS}
         optional = False
         default = NATIVE.encode(_default_of(field))
         if "type" not in settings:
             try:
-                settings["type"], optional = _type_of(field.name, field.hint)
+                settings["type"], optional = _type_of(model, field)
             except SchemaError:
-                if dataclasses.is_dataclass(model) or not is_pydantic(model):
+                if not isinstance(getattr(model, "model_fields", None), dict):
                     raise
                 settings["type"], optional = _json_type_of(model, field)
                 if default is not None:
@@ -81,32 +69,34 @@ def model_fields(model: type) -> Iterator[tuple[str, dict[str, Any]]]:
         yield field.name, {**settings, "default": default}
 
 
-def declared_fields(model: Any) -> list[_Declared]:
-    if dataclasses.is_dataclass(model) and isinstance(model, type):
-        hints = hints_of(model, extras=False)
+def declared_fields(hint: Any) -> list[_Declared]:
+    """Return the fields of a model, which may have type arguments. Raises SchemaError."""
+    found = hints.members(hint)
+    member = found[0] if len(found) == 1 else None
+    model, missing = hints.class_of(member), dataclasses.MISSING
+    if dataclasses.is_dataclass(model):
+        declared = hints.field_hints(member)
         return [
             _Declared(
-                each.name, hints[each.name], each.default, each.default_factory, each.metadata
+                each.name, declared[each.name], each.default, each.default_factory, each.metadata
             )
             for each in dataclasses.fields(model)
         ]
-    missing = dataclasses.MISSING
-    if is_typed_dict(model):
-        hints = hints_of(model, extras=False)
-        required = required_keys(model)
+    if hints.is_typed_dict(model):
+        required = hints.required_keys(member)
         return [
             _Declared(name, hint, missing if name in required else None)
-            for name, hint in hints.items()
+            for name, hint in hints.field_hints(member).items()
         ]
     if hasattr(model, "__struct_fields__"):
         import msgspec
 
-        config = model.__struct_config__
+        config, declared = model.__struct_config__, hints.field_hints(member)
         tags = [] if config.tag is None else [(config.tag_field, type(config.tag), config.tag)]
         return [_Declared(*tag) for tag in tags] + [
             _Declared(
                 each.encode_name,
-                each.type,
+                declared[each.name],
                 missing if each.default is msgspec.NODEFAULT else each.default,
                 missing if each.default_factory is msgspec.NODEFAULT else each.default_factory,
             )
@@ -124,45 +114,8 @@ def declared_fields(model: Any) -> list[_Declared]:
             for name, each in model.model_fields.items()
         ]
     raise SchemaError(
-        f"model must be a dataclass, pydantic model, msgspec Struct or TypedDict, got {model!r:.80}"
+        f"model must be a dataclass, pydantic model, msgspec Struct or TypedDict, got {hint!r:.80}"
     )
-
-
-def hints_of(model: Any, extras: bool = True) -> dict[str, Any]:
-    """Return a class's type hints. Resolves self-references of classes defined in a function."""
-    try:
-        return typing.get_type_hints(model, include_extras=extras)
-    except NameError:
-        itself = {model.__name__: model}
-        return typing.get_type_hints(model, localns=itself, include_extras=extras)
-
-
-def is_typed_dict(model: Any) -> bool:
-    """Like typing.is_typeddict, which does not recognize those of typing_extensions."""
-    return isinstance(model, type) and issubclass(model, dict) and hasattr(model, "__total__")
-
-
-def is_qualified(hint: Any) -> bool:
-    """Whether a hint only wraps its first argument. It may be from typing_extensions."""
-    origin = get_origin(hint)
-    return origin is Annotated or getattr(origin, "_name", None) in _QUALIFIERS
-
-
-def unconstrained(kind: type) -> type:
-    """Return the class of the values of a type such as `pydantic.PastDate`."""
-    return _CONSTRAINED.get(kind.__name__, kind) if kind.__module__ == "pydantic.types" else kind
-
-
-def required_keys(model: Any) -> set[str]:
-    """Return the required keys of a TypedDict.
-
-    `__required_keys__` alone is wrong for string annotations, as with `from __future__ import
-    annotations`.
-    """
-    hints = hints_of(model)
-    qualifiers = {name: getattr(get_origin(hint), "_name", "") for name, hint in hints.items()}
-    required = {name for name in model.__required_keys__ if qualifiers.get(name) != "NotRequired"}
-    return required | {name for name, word in qualifiers.items() if word == "Required"}
 
 
 def _default_of(field: _Declared) -> Any:
@@ -178,35 +131,35 @@ def _has_naive_default(field: _Declared) -> bool:
     return field.factory in (datetime.now, datetime.today, datetime.utcnow)
 
 
-def _type_of(name: str, hint: Any) -> tuple[FieldType, bool]:
-    """Return the field type for a type hint, and whether the hint allows None."""
-    if is_qualified(hint):
-        return _type_of(name, get_args(hint)[0])
-    if get_origin(hint) is Union:
-        kinds = [_type_of(name, part)[0] for part in get_args(hint) if part is not type(None)]
-        return _one_of(name, hint, set(kinds)), type(None) in get_args(hint)
-    if get_origin(hint) is Literal:
-        values = get_args(hint)
-        kinds = [_type_of(name, type(value))[0] for value in values if value is not None]
-        return _one_of(name, hint, set(kinds)), None in values
-    if hasattr(hint, "__supertype__"):  # a NewType
-        return _type_of(name, hint.__supertype__)
-    plain = get_origin(hint) or hint
-    if not isinstance(plain, type):
-        raise _unknown(name, hint)
-    if issubclass(plain, Enum) and not issubclass(plain, (str, int)):
-        kinds = [_type_of(name, type(member.value))[0] for member in plain]
-        return _one_of(name, hint, set(kinds)), False
-    if (kind := _type_of_class(plain)) is None:
-        raise _unknown(name, hint)
-    return kind, False
+def _type_of(model: Any, field: _Declared) -> tuple[FieldType, bool]:
+    """Return the field type for a field's hint, and whether the hint allows None."""
+    kinds = set()
+    for member in hints.members(field.hint):
+        if hints.is_unresolved(member):
+            raise hints.unknown_hint(model, field.name, member)
+        for plain in _classes_of(member):
+            if plain is not NoneType:
+                kinds.add(plain and _type_of_class(plain))
+    if None in kinds:
+        raise _unknown(field.name, field.hint)
+    return _one_of(field.name, field.hint, kinds), hints.accepts_none(field.hint)
+
+
+def _classes_of(member: Any) -> list[Any]:
+    """Return the class of a member, or the classes of the stored values that it enumerates."""
+    kind, values = hints.class_of(member), hints.literal_values(member)
+    if kind is not None and issubclass(kind, Enum) and not issubclass(kind, (str, int)):
+        values = tuple(kind)
+    return [type(each.value if isinstance(each, Enum) else each) for each in values] or [kind]
 
 
 def _type_of_class(plain: type) -> FieldType | None:
     """Return the field type for the instances of a class, or None if there is none."""
+    if hints.is_list(plain):
+        return FieldType.ARRAY
     if plain.__name__ == "NaiveDatetime":
         return FieldType.NAIVE_TIME
-    if (plain := unconstrained(plain)) in _NATIVE_TYPES:
+    if (plain := hints.unconstrained(plain)) in _NATIVE_TYPES:
         return _NATIVE_TYPES[plain]
     for known, kind in _TYPES:
         if issubclass(plain, known):
@@ -225,21 +178,21 @@ def _json_type_of(model: Any, field: _Declared) -> tuple[FieldType, bool]:
         schema = schema["$defs"][schema["$ref"].rpartition("/")[2]]
     described = schema.get("properties", {}).get(field.name, {})
     names = [each.get("type") for each in described.get("anyOf", [described])]
-    has_native = any(each in (bytes, datetime) for each in get_args(field.hint))
+    has_native = any(each in (bytes, datetime) for each in hints.members(field.hint))
     if has_native or not set(names) <= {*_JSON_TYPES, "null"}:
         raise _unknown(field.name, field.hint)
     kinds = {_JSON_TYPES[name] for name in names if name != "null"}
     return _one_of(field.name, field.hint, kinds), "null" in names
 
 
-def _one_of(name: str, hint: Any, kinds: set[FieldType]) -> FieldType:
+def _one_of(name: str, hint: Any, kinds: set[Any]) -> FieldType:
     if kinds == {FieldType.INT, FieldType.FLOAT}:
         return FieldType.FLOAT
     if kinds == {FieldType.INT, FieldType.DECIMAL}:
         return FieldType.DECIMAL
     if len(kinds) != 1:
         raise _unknown(name, hint)
-    return kinds.pop()
+    return FieldType(kinds.pop())
 
 
 def _unknown(name: str, hint: Any) -> SchemaError:

@@ -1,20 +1,33 @@
 """Place: what a model declares about the values at one path of its documents."""
 
-import collections.abc
+import collections
 import dataclasses
-import types
-import typing
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from contextlib import suppress
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from fractions import Fraction
 from functools import cached_property, lru_cache, partial
 from ipaddress import IPv4Address
-from typing import Any, Union, cast, get_args, get_origin
+from types import NoneType
+from typing import Any, cast
 
 from velocity.py.schema.durations import duration_of
-from velocity.py.schema.model_fields import hints_of, is_qualified, is_typed_dict, unconstrained
+from velocity.py.schema.hints import (
+    class_of,
+    entry_hints,
+    extra_items,
+    field_hint,
+    field_names,
+    is_fixed_tuple,
+    is_list,
+    is_typed_dict,
+    item_hints,
+    key_of,
+    members,
+    return_hint,
+    unconstrained,
+)
 from velocity.py.schema.models import value_reader
 from velocity.py.schema.stored import (
     PRIMITIVES,
@@ -65,10 +78,20 @@ class Place:
         encode: Encode | None = None,
         validate: Callable[..., Any] | None = None,
     ) -> None:
-        self.hints = [each for hint in hints for each in _alternatives(hint)]
+        self.hints = _without_none(*hints) if hints else []
         self.form, self._encode, self.validate = form, encode, validate
         self._fields: dict[str, tuple[str, Place]] = {}
         self._misordered: dict[type, bool] = {}
+        self._shared: dict[Hashable, dict[str, tuple[str, Place]]] = {}
+
+    def _below(
+        self, hints: Sequence[Any], encode: Encode | None, validate: Encode | None = None
+    ) -> Place:
+        """Return a new place. Those of equal types share their fields, so recursion has an end."""
+        place = Place(hints, self.form, encode, validate)
+        key = *map(key_of, place.hints), place.in_pydantic
+        place._shared, place._fields = self._shared, self._shared.setdefault(key, {})
+        return place
 
     def at(self, path: str) -> Place:
         """Return the place of a dotted path below this one."""
@@ -92,22 +115,23 @@ class Place:
         place = self._unwrapped
         if str(name).isdecimal() and int(name) < len(self.positions):
             return name, self.positions[int(name)]
+        if place._lists and (str(name).isdigit() or str(name).startswith("$")):
+            return name, self.element
         if self.element is not self:
-            is_position = str(name).isdigit() or str(name).startswith("$")
-            return (name, self.element) if is_position else self.element.child(name)
+            return self.element.child(name)
         own = self.names.get(name)
         if own and (found := [at for hint in place.hints if (at := place._declared(hint, own))]):
             hints = [hint for each in found for hint in each.hints]
             validate = found[0].validate if len(found) == 1 else None
             # Only declared names are cached, which bounds the cache.
-            self._fields[name] = own, Place(hints, self.form, found[0]._encode, validate)
+            self._fields[name] = own, self._below(hints, found[0]._encode, validate)
             return self._fields[name]
-        return name, place if place is not self and name == "root" else self.values
+        return name, place if place is not self and name == "root" else self._others
 
     @cached_property
     def names(self) -> dict[str, str]:
         """The stored name for each name or alias of a field of the objects here."""
-        models = filter(None, map(_class_of, self._unwrapped.hints))
+        models = filter(None, map(class_of, self._unwrapped.hints))
         names = {name: own for model in models for name, own in _names_of(model).items()}
         return names | {own: own for own in names.values()}
 
@@ -120,8 +144,14 @@ class Place:
     def values(self) -> Place:
         """The place of the dict's values, or of undeclared fields."""
         place = self._unwrapped
-        hints = [get_args(hint)[-1] for hint in place.hints if _is_dict(hint)]
+        hints = [each[1] for each in map(entry_hints, place.hints) if each]
         return place._inner(hints, lambda value: {"0": value}) if hints else self.undeclared
+
+    @cached_property
+    def _others(self) -> Place:
+        """The place of the fields that are not in `names`."""
+        extras = [each for each in map(extra_items, self._unwrapped.hints) if each is not None]
+        return self._below([*extras, *self.values.hints], self._inferred) if extras else self.values
 
     @cached_property
     def undeclared(self) -> Place:
@@ -211,7 +241,7 @@ class Place:
 
     @cached_property
     def _own_classes(self) -> set[Any]:
-        classes = set(map(_class_of, self.hints + self._unwrapped.hints))
+        classes = set(map(class_of, self.hints + self._unwrapped.hints))
         return classes | {int} if float in classes else classes
 
     def decode(self, value: Any) -> Any:
@@ -227,38 +257,51 @@ class Place:
 
     @cached_property
     def element(self) -> Place:
-        """The place of the list's elements, or this place if it holds no list."""
+        """The place of the list's elements, or this place if it holds no list.
+
+        In a list that contains itself, one place has the elements of all depths.
+        """
         place = self._unwrapped
-        lists = [hint for hint in place.hints if _is_list(hint)]
-        if not lists:
+        if not place._lists:
             return self
-        hints = [each for hint in lists for each in _item_hints(hint)]
-        hints += [hint for hint in place.hints if not _is_list(hint)]
-        make = kind if (kind := _class_of(lists[0])) in LISTS else list
-        return place._inner(hints, lambda value: make([value]))
+        nested = _endless_items(place.hints)
+        hints = [each for hint in place._lists for each in item_hints(hint)]
+        hints += [hint for hint in place.hints if not is_list(hint)]
+        make = kind if (kind := class_of(place._lists[0])) in LISTS else list
+        inner = place._inner(nested or hints, lambda value: make([value]))
+        if nested:
+            inner.element = inner
+        return inner
+
+    @cached_property
+    def _lists(self) -> list[Any]:
+        return [*filter(is_list, self.hints)]
 
     @cached_property
     def positions(self) -> list[Place]:
         """The place of each item, if the values are tuples of a fixed length."""
         place = self._unwrapped
-        if len(place.hints) != 1 or not _is_fixed_tuple(place.hints[0]):
+        if len(place.hints) != 1 or not is_fixed_tuple(place.hints[0]):
             return []
-        return [Place([each], self.form, place._inferred) for each in _item_hints(place.hints[0])]
+        return [self._below([each], place._inferred) for each in item_hints(place.hints[0])]
 
     @property
     def innermost(self) -> Place:
         """The place of the elements of lists that are nested to any depth, up to a fixed tuple."""
-        place, seen = self, []
-        while place.hints not in seen and not place.positions:
-            seen.append(place.hints)
+        place = self
+        while place.element is not place and not place.positions:
             place = place.element
         return place
 
+    @property
+    def value_hints(self) -> list[Any]:
+        """The types of the values or of the list's elements."""
+        return self.element._unwrapped.hints
+
     @cached_property
     def classes(self) -> list[type]:
-        """The declared classes of the values or of the list's elements, other than NoneType."""
-        place = self.element._unwrapped
-        return [kind for hint in place.hints if (kind := _class_of(hint)) is not None]
+        """The classes of `value_hints`, other than NoneType."""
+        return [kind for hint in self.value_hints if (kind := class_of(hint)) is not None]
 
     @cached_property
     def as_text(self) -> frozenset[type]:
@@ -292,7 +335,7 @@ class Place:
         place, names = self, path.split(".")
         for depth, name in enumerate(names, 1):
             is_root = name == "root" and place._unwrapped is not place
-            is_position = (name.isdigit() and place.element is not place) or name.startswith("$")
+            is_position = (name.isdigit() and place._unwrapped._lists) or name.startswith("$")
             if not is_root and not is_position:
                 parent = place.innermost
                 if parent._declares_all and name not in parent.names and name not in parent._tags:
@@ -308,7 +351,7 @@ class Place:
     def _declares_all(self) -> bool:
         """Whether the values here have no other fields than `names`."""
         hints = self._unwrapped.hints
-        return bool(hints) and all(_declares_all(_class_of(hint)) for hint in hints)
+        return bool(hints) and all(map(_declares_all, hints))
 
     @cached_property
     def _serialized(self) -> frozenset[str]:
@@ -369,20 +412,27 @@ class Place:
 
     @cached_property
     def reachable(self) -> list[Place]:
-        """This place and those below it. A type that contains itself is followed once."""
-        places: list[tuple[Place, list[Any]]] = [(self, [])]
-        models = []
-        for place, outer in places:  # grows during the loop
-            hints = place.hints
-            if not hints or hints in outer:
-                continue
-            below = [place.values, *([] if place.element is place else [place.element])]
-            below += place.positions
-            if place.names and hints not in models:
-                models.append(hints)
-                below += place.fields.values()
-            places += [(each, [*outer, hints]) for each in below]
+        """This place and those below it. Each type is followed once.
+
+        A container is followed once for each pydantic field, whose serializer applies to its items.
+        """
+        places, seen = [(self, self._encode)], set()
+        for place, serializer in places:  # grows during the loop
+            for hint, alone in place._alternatives:
+                key = key_of(hint), place.in_pydantic if alone.names else serializer
+                if key not in seen:
+                    seen.add(key)
+                    places += [(each, each._encode) for each in alone.fields.values()]
+                    items = {alone.element, alone._others, *alone.positions} - {alone}
+                    places += [(each, serializer) for each in items if each.hints]
         return [place for place, _ in places]
+
+    @cached_property
+    def _alternatives(self) -> list[tuple[Any, Place]]:
+        """Each type with a place of its own. The combinations of a union's types are too many."""
+        if len(self.hints) == 1:
+            return [(self.hints[0], self)]
+        return [(hint, self._below([hint], self._encode, self.validate)) for hint in self.hints]
 
     def misorders(self, kind: type) -> bool:
         """Whether values of a class are stored here as strings that sort in another order."""
@@ -411,13 +461,13 @@ class Place:
     @cached_property
     def _unwrapped(self) -> Place:
         """The place of a RootModel's value, or this place."""
-        for kind in map(_class_of, self.hints):
+        for kind in map(class_of, self.hints):
             if kind is not None and is_pydantic(kind) and codec_of(kind).is_root:
                 return self._field_of(kind, "root")._unwrapped
         return self
 
     def _declared(self, hint: Any, name: str) -> Place | None:
-        model = _class_of(hint)
+        model = class_of(hint)
         if model is None:
             return None
         if is_pydantic(model):
@@ -429,25 +479,23 @@ class Place:
             computed = {codec.stored_name(own, it.info): it for own, it in decorators}.get(name)
             if computed is None:
                 return None
-            declared = hints_of(computed.func).get("return", computed.info.return_type)
-            return Place([declared], self.form, self.form.in_pydantic)
+            declared = return_hint(computed.func, computed.info.return_type)
+            return self._below([declared], self.form.in_pydantic)
         attribute = stored_names(model).get(name)
         if attribute is None:
             return None
-        with suppress(NameError):  # a nested class that only pydantic can resolve
-            return Place([hints_of(model)[attribute]], self.form, self._inferred)
-        return None
+        return self._below([field_hint(hint, attribute)], self._inferred)
 
     def _field_of(self, model: Any, name: str) -> Place:
         codec = codec_of(model)
         encode = partial(codec.dump_field, name, form=self.form)
         validate = partial(codec.validate_field, name)
-        return Place([codec.fields[name].annotation], self.form, encode, validate)
+        return self._below([codec.fields[name].annotation], encode, validate)
 
     @property
     def _inferred(self) -> Encode | None:
         """The conversion of a value below this place that has no field of its own."""
-        classes = filter(None, map(_class_of, self.hints))
+        classes = filter(None, map(class_of, self.hints))
         if self._encode is None and not any(map(is_pydantic, classes)):
             return None
         return self.form.in_pydantic
@@ -456,7 +504,7 @@ class Place:
         """Return the place of a container's items. `wrap` puts one into a container."""
         outer = self._encode
         if outer is None:
-            return Place(hints, self.form)
+            return self._below(hints, None)
 
         def encode(value: Any) -> Any:
             with suppress(TypeError):  # a set cannot hold it
@@ -471,14 +519,15 @@ class Place:
             [item] = made.values() if isinstance(made, Mapping) else made
             return item
 
-        return Place(hints, self.form, encode, None if self.validate is None else validate)
+        return self._below(hints, encode, None if self.validate is None else validate)
 
 
-def stored_names(model: Any) -> dict[str, str]:
+def stored_names(hint: Any) -> dict[str, str]:
     """Return the attributes of a dataclass, Struct or TypedDict, by their stored names."""
+    model = class_of(hint)
     if hasattr(model, "__struct_fields__") or dataclasses.is_dataclass(model):
         return attributes_of(model)
-    return {name: name for name in model.__annotations__} if is_typed_dict(model) else {}
+    return {name: name for name in field_names(model)} if is_typed_dict(model) else {}
 
 
 def _names_of(model: Any) -> dict[str, str]:
@@ -502,21 +551,37 @@ def _ignores_undeclared(kind: Any) -> bool:
     return not issubclass(kind, Mapping) and not (config and config.forbid_unknown_fields)
 
 
-def _declares_all(kind: Any) -> bool:
+def _declares_all(hint: Any) -> bool:
     """False for a class that accepts undeclared fields, or whose stored form is not known."""
+    kind = class_of(hint)
     if kind is None or kind in PRIMITIVES:
         return kind is not None
     if is_pydantic(kind):
         return codec_of(kind).extra != "allow" and not codec_of(kind).may_be_scalar
-    no_extras = getattr(typing, "NoExtraItems", None)
-    return bool(stored_names(kind)) and getattr(kind, "__extra_items__", no_extras) is no_extras
+    extra = extra_items(hint)
+    return bool(stored_names(kind)) and (extra is None or not members(extra))
 
 
-def _item_hints(hint: Any) -> list[Any]:
-    if hasattr(hint, "_fields"):  # a NamedTuple
-        with suppress(NameError):
-            return list(hints_of(hint).values())
-    return [each for each in get_args(hint) if each is not ...]
+def _without_none(*hints: Any) -> list[Any]:
+    return [each for each in members(*hints) if each is not NoneType]
+
+
+def _endless_items(hints: list[Any]) -> list[Any]:
+    """Return the types at all depths of lists, if one contains itself. Otherwise there are none."""
+    found = level = hints
+    depth = 0
+    while level := _without_none(*(item for hint in level for item in _items(hint))):
+        found, depth = members(*found, *level), depth + 1
+        if depth > len(found):
+            return found
+    return []
+
+
+def _items(hint: Any) -> list[Any]:
+    """Return the hints of a list's items, or that of a RootModel's value."""
+    if is_pydantic(kind := class_of(hint)) and codec_of(kind).is_root:
+        return [codec_of(kind).fields["root"].annotation]
+    return item_hints(hint) if is_list(hint) else []
 
 
 @lru_cache(maxsize=512)
@@ -526,38 +591,3 @@ def _validator(kind: type) -> Callable[[Any], Any]:
     if is_pydantic(kind):
         return codec_of(kind).read
     return pydantic.TypeAdapter(kind).validate_python
-
-
-def _alternatives(hint: Any) -> Iterator[Any]:
-    """Yield the members of a union, without None, aliases and qualifiers."""
-    origin = get_origin(hint)
-    if hasattr(hint, "__supertype__"):  # a NewType
-        yield from _alternatives(hint.__supertype__)
-    elif type(hint).__name__ == "TypeAliasType":
-        yield from _alternatives(hint.__value__)
-    elif is_qualified(hint):
-        yield from _alternatives(get_args(hint)[0])
-    elif origin is Union:
-        for each in get_args(hint):
-            yield from _alternatives(each)
-    elif hint is not types.NoneType:
-        yield hint
-
-
-def _class_of(hint: Any) -> Any:
-    kind = get_origin(hint) or hint
-    return kind if isinstance(kind, type) and kind is not typing.Any else None
-
-
-def _is_list(hint: Any) -> bool:
-    kind = _class_of(hint)
-    is_collection = kind is not None and issubclass(kind, (Sequence, collections.abc.Set))
-    return is_collection and not issubclass(kind, (str, bytes))
-
-
-def _is_fixed_tuple(hint: Any) -> bool:
-    return issubclass(_class_of(hint) or object, tuple) and ... not in get_args(hint)
-
-
-def _is_dict(hint: Any) -> bool:
-    return len(get_args(hint)) == 2 and issubclass(_class_of(hint) or object, Mapping)

@@ -1,13 +1,12 @@
 """Finds the nulls of a table that stand for absent fields, since the model has no None there."""
 
-from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import MISSING
-from types import NoneType
-from typing import Any, Literal, NamedTuple, TypeVar, Union, get_args, get_origin
+from typing import Any, NamedTuple
 
 from velocity._core.errors import SchemaError
-from velocity.py.schema.model_fields import declared_fields, is_qualified
+from velocity.py.schema.hints import accepts_none, entry_hints
+from velocity.py.schema.model_fields import declared_fields
 from velocity.py.schema.places import Place
 
 
@@ -48,10 +47,10 @@ def _absent_fields(place: Place) -> frozenset[str]:
     """Return the fields that cannot be None, and that an object may lack."""
     nullable: set[str] = set()
     required: list[set[str]] = []  # by each model of a union
-    for model in place.classes:
-        with suppress(SchemaError, NameError):  # it is not a model, or only pydantic resolves it
+    for model in place.value_hints:
+        with suppress(SchemaError):  # it is not a model
             fields = {place.child(each.name)[0]: each for each in declared_fields(model)}
-            nullable |= {name for name, each in fields.items() if _accepts_none(each.hint)}
+            nullable |= {name for name, each in fields.items() if accepts_none(each.hint)}
             required.append(
                 {name for name, each in fields.items() if each.default is each.factory is MISSING}
             )
@@ -61,21 +60,5 @@ def _absent_fields(place: Place) -> frozenset[str]:
 
 
 def _has_no_null_entries(place: Place) -> bool:
-    def is_such_dict(hint: Any) -> bool:
-        kind, arguments = get_origin(hint), get_args(hint)
-        is_dict = isinstance(kind, type) and issubclass(kind, Mapping) and len(arguments) == 2
-        return is_dict and not _accepts_none(arguments[1])
-
-    return all(map(is_such_dict, place.hints))
-
-
-def _accepts_none(hint: Any) -> bool:
-    if hasattr(hint, "__supertype__"):  # a NewType
-        return _accepts_none(hint.__supertype__)
-    if type(hint).__name__ == "TypeAliasType":
-        return _accepts_none(hint.__value__)
-    if is_qualified(hint):
-        return _accepts_none(get_args(hint)[0])
-    if get_origin(hint) in (Union, Literal):
-        return any(map(_accepts_none, get_args(hint)))
-    return isinstance(hint, TypeVar) or any(hint is each for each in (None, NoneType, Any, object))
+    entries = map(entry_hints, place.hints)
+    return all(each is not None and not accepts_none(each[1]) for each in entries)
