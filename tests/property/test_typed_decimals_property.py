@@ -1,5 +1,6 @@
-"""A query on Decimals gives what Python computes from the instances, or raises QueryError."""
+"""A query on Decimals gives what Python computes from the instances, or names the migration."""
 
+import json
 import operator
 import random
 from dataclasses import asdict, dataclass
@@ -163,22 +164,25 @@ def check(rng, orders, documents):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("is_legacy", [False, True])
 @pytest.mark.parametrize("seed", range(3), indirect=True)
-def test_result_is_right_or_rejected(seed):
+def test_result_is_right_or_rejected(seed, is_legacy):
     rng, answered = random.Random(seed), 0
     with velocity.open() as db:
-        orders = db.create_collection("c", type=Order)
+        stored = db._create_legacy("c", None) if is_legacy else db.create_collection("c")
+        orders = db.collection("c", type=Order)
         db.create_collection("one")["a"] = {}
         for id in "abcdefgh":
             total, a, b, *prices = rng.sample(PRICES, 6)
             lines = list(map(Line, prices, rng.sample(range(25), 3)))
-            orders[id] = Order(total, rng.choice([0, 9, 20, 100]), lines, {"a": a, "b": b})
+            order = asdict(Order(total, rng.choice([0, 9, 20, 100]), lines, {"a": a, "b": b}))
+            stored[id] = json.loads(json.dumps(order, default=str)) if is_legacy else order
         documents = {id: asdict(each) for id, each in orders.items()}
         for _ in range(300):
             try:
                 check(rng, orders, documents)
             except QueryError as error:
-                assert "stored as strings" in str(error)
+                assert is_legacy and "migrate_types()" in str(error)
             else:
                 answered += 1
-    assert 75 < answered < 225
+    assert answered > 10

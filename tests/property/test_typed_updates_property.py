@@ -1,4 +1,4 @@
-"""A typed update succeeds exactly if the same untyped update leaves the document readable."""
+"""A typed update succeeds exactly if the same untyped update leaves a readable, declared result."""
 
 import dataclasses
 import itertools
@@ -72,7 +72,6 @@ def is_readable(typed, id):
 
 
 @pytest.mark.slow
-@pytest.mark.filterwarnings("ignore:the write stores the field")
 @pytest.mark.parametrize("kind", MODELS)
 def test_no_update_makes_a_document_unreadable(kind):
     with velocity.open() as db:
@@ -89,9 +88,10 @@ def test_no_update_makes_a_document_unreadable(kind):
                     typed.update("a", update)
                 except QueryError:
                     continue
-                except SchemaError:
+                except SchemaError as error:
                     assert plain["a"].to_dict() == fields
                     plain.update("a", update)
-                    assert not is_readable(typed, "a"), (hint, update)
+                    is_undeclared = "does not declare" in str(error)
+                    assert is_undeclared or not is_readable(typed, "a"), (hint, update)
                 else:
                     assert is_readable(typed, "a"), (hint, update)

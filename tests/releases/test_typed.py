@@ -129,13 +129,22 @@ def checked_collection(db, name, model):
 
 
 @each_store("typed")
-def test_instance_without_native_types(archive, library):
+def test_instance_of_a_legacy_collection(archive, library):
     model = MODELS[library]()
+    native = {"price", "day", "limit", "local"}.intersection(model.fields)
     with velocity.open(archive.case("typed").path, storage_mode="persistent") as db:
+        others = [field for field in model.fields if field not in native]
+        items = checked_collection(db, library, model._replace(fields=others))
+        for field in native:
+            with pytest.raises(velocity.QueryError, match="migrate_types"):
+                items.count({field: getattr(model.item, field)})
+        with pytest.raises(velocity.QueryError, match="migrate_types"):
+            items.find(sort="price")
+        with pytest.raises(velocity.SchemaError, match="migrate_types"):
+            items.put(model.item)
+        items.migrate_types()
         items = checked_collection(db, library, model)
-        assert items.count({"day": {"$gt": date(2024, 1, 1)}}) == 1
-        assert items.put(model.item) == 2
-        assert len(items) == 1
+        assert items.put(model.item) > 1 and len(items) == 1
 
 
 @each_store("typed native")

@@ -270,7 +270,7 @@ class DatabaseLockedError(VelocityError):
 
 
 class UsageWarning(UserWarning):
-    """An export or a typed write has not kept a value as it was given."""
+    """An export has not kept a value as it was, or a memoized result could not be stored."""
 
 
 class PerformanceWarning(UserWarning):

@@ -170,14 +170,14 @@ class Order:
     marks: set[int] = field(default_factory=set)
 
 
-def test_decimal_date_and_uuid_are_stored_as_strings(db):
+def test_the_stored_forms_of_decimal_date_and_uuid(db):
     order = Order(Decimal("1.10"), date(2024, 2, 29), UUID(int=5), {1, 2})
     orders = db.collection("c", type=Order)
     orders.insert("a", order)
     assert orders["a"] == orders.find_one({"due": {"$lt": date(2024, 3, 1)}}) == order
     assert db["c"]["a"].fields == {
-        "price": "1.10",
-        "due": "2024-02-29",
+        "price": order.price,
+        "due": order.due,
         "key": str(order.key),
         "marks": [1, 2],
     }
@@ -187,8 +187,8 @@ def test_decimal_date_and_uuid_are_stored_as_strings(db):
     assert orders["a"].price == Decimal("1.5")
     schema = velocity.Schema.from_model(Order)
     assert [each.type.name for each in schema.fields.values()] == [
-        "STRING",
-        "STRING",
+        "DECIMAL",
+        "DATE",
         "STRING",
         "ARRAY",
     ]

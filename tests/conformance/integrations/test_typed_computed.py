@@ -103,7 +103,7 @@ def test_a_transaction_recomputes(db, orders, write):
 
 def test_elements_that_a_validator_reorders_get_their_own_values(orders):
     orders.update("a", {"$set": {"lines.0.count": 3}})
-    lines = [{"count": 2, "share": "30"}, {"count": 3, "share": "20", "note": "kept"}]
+    lines = [{"count": 2, "share": 30}, {"count": 3, "share": 20, "note": "kept"}]
     assert orders.untyped["a"]["lines"] == lines
 
 
@@ -111,7 +111,7 @@ def test_a_model_within_another_class(db):
     shops = db.create_collection("shops", type=Shop)
     shops.put("s", Shop({"total": Order()}))
     shops.update("s", {"$push": {"orders.total.lines": {"count": 4}}})
-    order = {"fee": 0, "lines": [{"count": 4, "share": "15"}], "total": 4}
+    order = {"fee": 0, "lines": [{"count": 4, "share": 15}], "total": 4}
     assert shops.untyped["s"]["orders"] == {"total": order}
 
 

@@ -145,9 +145,10 @@ def test_a_serializer_keeps_its_form(db):
     model = pydantic_model("Model", [("price", Annotated[Decimal, pydantic.PlainSerializer(str)])])
     sales = db.create_collection("sales", type=model)
     sales.put("a", model(price=PRICES[0]))
-    assert sales.untyped["a"]["price"] == "9.10" and sales.count({"price": Decimal("9.1")}) == 1
-    with pytest.raises(QueryError, match="stored as strings. Store a number"):
-        sales.find(sort="price")
+    assert sales.untyped["a"]["price"] == "9.10"
+    for query in partial(sales.find, sort="price"), partial(sales.count, {"price": PRICES[0]}):
+        with pytest.raises(QueryError, match="stored as strings. Store a number"):
+            query()
 
 
 def test_queue_bodies(db, sales):
@@ -177,25 +178,54 @@ def test_concurrent_claims_lose_no_cent(sales):
     assert sorted(prices) == [PRICES[0] + Decimal(n) / 100 for n in range(1, 81)]
 
 
-def test_one_class_serves_both_kinds_of_collection(db, define):
-    model = define(price=Decimal)
-    native = db.create_collection("native", type=model)
-    legacy = db.create_collection("legacy", type=model)
-    for each, stored in ((native, PRICES[0]), (legacy, "9.10")):
-        each.put("a", model(price=PRICES[0]))
-        assert each.untyped["a"]["price"] == stored and each.count({"price": PRICES[0]}) == 1
-    with pytest.raises(QueryError, match="native_types=True.*migrate_types"):
-        legacy.find(sort="price")
+@pytest.fixture
+def legacy(db, define):
+    line = define(sku=str, net=Decimal)
+    model = define(name=str, price=Decimal, day=date, lines=list[line])
+    lines = [{"sku": "x", "net": "1.0"}]
+    old = {"name": "a", "price": "9.10", "day": "2026-03-01", "lines": lines}
+    db._create_legacy("legacy", None).put("a", old)
+    return db.collection("legacy", type=model)
 
 
-def test_a_join_converts_operands_for_the_joined_collection(db, define):
-    model = define(day=date)
-    native = db.create_collection("native", type=model)
-    legacy = db.create_collection("legacy", type=model)
-    native["a"] = legacy["a"] = model(day=DAY)
-    for one, other in ((native, legacy), (legacy, native)):
-        join = {"from": other.name, "pipeline": [{"$match": {"day": DAY}}], "as": "found"}
-        assert len(one.aggregate([{"$lookup": join}])[0]["found"]) == 1
+def test_a_legacy_collection_rejects_each_use_of_its_strings(legacy):
+    sale = legacy["a"]
+    assert (sale.price, sale.day, sale.lines[0].net) == (PRICES[0], DAY, 1)
+    assert list(legacy.find({"lines.sku": "x"}, sort="day")) == [sale]
+    assert legacy.aggregate([{"$group": {"_id": "$name"}}]) == [{"_id": "a"}]
+    kept = {"$project": {"lines.net": 1}}
+    for use in (
+        lambda: legacy.put("b", sale),
+        lambda: legacy.update("a", {"price": 1}),
+        lambda: legacy.update("a", {"$inc": {"price": 1}}),
+        lambda: legacy.count({"day": DAY}),
+        lambda: legacy.count({"price": {"$gt": 1}}),
+        lambda: legacy.find(sort="lines.net"),
+        lambda: legacy.distinct("price"),
+        lambda: legacy.aggregate([{"$group": {"_id": None, "sum": {"$sum": "$price"}}}]),
+        lambda: legacy.aggregate([{"$group": {"_id": "$$ROOT"}}]),
+        lambda: legacy.aggregate([kept, {"$sortByCount": "$lines"}]),
+        lambda: legacy.create_index("price", unique=True),
+        lambda: legacy.column("price"),
+        lambda: legacy.to_arrow(["name", "lines"]),
+        lambda: legacy.to_pandas(["-name"]),
+        lambda: legacy.find().to_pandas(),
+        legacy.to_pandas,
+        legacy.__arrow_c_stream__,
+    ):
+        with pytest.raises((QueryError, SchemaError), match="migrate_types"):
+            use()
+    assert legacy.untyped["a"].version == 1
+
+
+@pytest.mark.needs("atomic")
+def test_a_legacy_collection_keeps_its_strings_until_it_is_migrated(legacy):
+    legacy.update("a", {"name": "b"})
+    sale = legacy.find_one_and_update({}, [{"$set": {"name": {"$concat": ["$name", "!"]}}}])
+    assert sale.name == "b!" and legacy.untyped["a"]["lines"] == [{"sku": "x", "net": "1.0"}]
+    with pytest.raises(QueryError, match="'lines.nett' is not a field"):
+        legacy.migrate_types({"lines.nett": "decimal"})
+    assert list(legacy.migrate_types().find({"price": {"$gt": 9}, "day": DAY})) == [sale]
 
 
 def test_schema_types_and_defaults(db):
@@ -216,26 +246,19 @@ def test_schema_types_and_defaults(db):
 
 
 @pytest.mark.parametrize("field", ["decimal", "date", {"type": "array", "default": [DAY]}])
-def test_schema_types_require_the_flag(db, field):
-    schema = {"fields": {"x": field}}
-    with pytest.raises(SchemaError, match="native_types=True"):
-        db.create_collection("sales", schema)
+def test_a_legacy_collection_rejects_native_schema_types(db, field):
     with pytest.raises(SchemaError, match="migrate_types"):
-        db.create_collection("sales").evolve(schema)
+        db._create_legacy("sales", None).evolve({"fields": {"x": field}})
 
 
 def test_asyncio_with_a_default_function():
     model = dataclasses.make_dataclass("Model", [("price", Decimal), ("day", date)])
-    union = {"$unionWith": {"coll": "legacy", "pipeline": [{"$match": {"day": DAY}}]}}
 
     async def main():
         async with velocity.aio.open(default=str) as db:
-            legacy = await db.create_collection("legacy", type=model)
             native = await db.create_collection("native", type=model)
-            for each in (legacy, native):
-                await each.put("a", model(PRICES[0], DAY))
+            await native.put("a", model(PRICES[0], DAY))
             claimed = await native.find_one_and_update({"day": DAY}, {"$inc": {"price": 10.89}})
             assert claimed == await native.get("a") == model(PRICES[1], DAY)
-            assert [row["price"] for row in await native.aggregate([union])] == [PRICES[1], "9.10"]
 
     run_async(main())

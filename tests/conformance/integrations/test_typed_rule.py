@@ -1,18 +1,17 @@
-"""A typed write stores the validated instance, or reports first what would not read back equal."""
+"""A typed write stores the validated instance, or raises if that would not read back equal."""
 
 import dataclasses
 import enum
 import itertools
-import warnings
 from datetime import date
 from decimal import Decimal
-from typing import Annotated, Any
+from typing import Annotated, Any, Literal, NotRequired, TypedDict
 from uuid import UUID, uuid4
 
 import pytest
 
 from support.waiting import run_async
-from velocity import Schema, SchemaError, UniqueError, UsageWarning
+from velocity import QueryError, Schema, SchemaError, UniqueError
 
 pydantic = pytest.importorskip("pydantic")
 BaseModel, Field = pydantic.BaseModel, pydantic.Field
@@ -74,7 +73,7 @@ def db(scratch):
     return scratch.open()
 
 
-def test_an_undeclared_field_warns_before_the_write(db):
+def test_an_undeclared_field_is_rejected(db):
     users, sign_up = db.create_collection("c", type=User), SignUp(email="A", password="secret")
     users.put("a", User(email="a"))
     for write in (
@@ -85,50 +84,147 @@ def test_an_undeclared_field_warns_before_the_write(db):
         lambda: users.update("a", sign_up),
         lambda: users.update_where({}, sign_up, exclude_unset=False),
         lambda: users.compare_and_swap("a", {"email": "a"}, sign_up),
+        lambda: users.compare_and_swap("a", {"email": "a"}, {"password": "secret"}),
+        lambda: users.insert("b", sign_up),
+        lambda: users.replace("a", sign_up),
+        lambda: users.setdefault("b", sign_up),
+        lambda: users.update("a", {"password": "secret"}),
+        lambda: users.update("a", [{"$set": {"password": "secret"}}]),
+        lambda: users.update("b", sign_up, upsert=True),
+        lambda: users.update_where({"email": "b"}, {"password": "secret"}, upsert=True),
+        lambda: users.find_one_and_update({}, {"password": "secret"}),
+        lambda: db.run_transaction(lambda tx: users.in_transaction(tx).put("a", sign_up)),
+        lambda: db.run_transaction(lambda tx: users.in_transaction(tx).update("a", sign_up)),
+        lambda: db.queue("q", type=User).put(sign_up),
     ):
-        with warnings.catch_warnings():
-            warnings.simplefilter("error", UsageWarning)
-            with pytest.raises(UsageWarning, match="stores the field 'password'"):
-                write()
-    assert [sorted(each) for each in users.untyped.values()] == [["email", "token"]]
+        with pytest.raises(SchemaError, match="does not declare the field 'password'") as caught:
+            write()
+        assert "secret" not in str(caught.value)
+    assert [(each.version, sorted(each)) for each in users.untyped.values()] == [
+        (1, ["email", "token"])
+    ]
 
 
-@pytest.mark.parametrize(
-    "write",
-    [
-        lambda users, value: users.put("a", value),
-        lambda users, value: users.put_many({"a": value.model_dump()}),
-        lambda users, value: users.update("a", value),
-        lambda users, value: users.update_where({}, value, exclude_unset=False),
-        lambda users, value: users.compare_and_swap("a", {"email": "b"}, value),
-    ],
-    ids=["put", "dict", "update", "update_where", "swap"],
-)
-def test_a_subclass_is_read_back_through_its_own_handle(db, write):
-    class Admin(User):
-        role: str
-
-    users = db.create_collection("c", type=User)
-    users.put("a", User(email="b"))
-    with pytest.warns(UsageWarning, match="stores the field 'role'") as caught:
-        write(users, Admin(email="A", role="root"))
-    assert len(caught) == 1
-    admin = db.collection("c", type=Admin)["a"]
-    assert (admin.email, admin.role) == ("a", "root")
-
-
-def test_an_update_that_names_an_undeclared_field_stores_it_with_a_warning(db):
+def test_an_update_cannot_add_a_nested_undeclared_field(db):
     orders = db.create_collection("c", type=Order)
     orders.put("a", Order())
     for update, name in (
-        ({"note": 1}, "note"),
+        ({"payment": {"note": 1}}, "payment.note"),
         ({"$set": {"payment": {"note": 1}}}, "payment.note"),
         ({"$push": {"others": {"note": 1}}}, "others.note"),
+        ([{"$set": {"others": {"$concatArrays": ["$others", [Transfer()]]}}}], "others.reference"),
     ):
-        with pytest.warns(UsageWarning, match=f"stores the field '{name}'"):
+        with pytest.raises(SchemaError, match=f"does not declare the field '{name}'"):
             orders.update("a", update)
-        assert orders.untyped.count({name: 1}) == 1
-    assert orders.untyped["a"]["others"] == [{"cents": 0, "note": 1}]
+    assert orders.untyped["a"].version == 1
+
+
+def test_a_repair_cannot_add_an_undeclared_field(db):
+    users = db.create_collection("c", type=User)
+    users.untyped.put("a", {})
+    with pytest.raises(SchemaError, match="does not declare the field 'password'"):
+        users.update("a", {"password": "secret"})
+
+
+def test_a_dict_cannot_have_the_fields_of_another_member_of_its_union(db):
+    class Cat(BaseModel):
+        kind: Literal["cat"]
+
+    class Dog(BaseModel):
+        kind: Literal["dog"]
+        bark: int = 0
+
+    class Home(BaseModel):
+        pet: Cat | Dog | None = None
+
+    homes, cat = db.create_collection("c", type=Home), {"pet": {"kind": "cat", "bark": 1}}
+    homes.put("a", Home())
+    for write in homes.put, homes.update, lambda _, cat: homes.update("b", cat, upsert=True):
+        with pytest.raises(SchemaError, match="Cat does not declare the field 'pet.bark'"):
+            write("a", cat)
+
+
+class Address(TypedDict):
+    city: str
+
+
+class Customer(TypedDict):
+    name: str
+    addresses: NotRequired[list[Address]]
+
+
+def test_a_typed_dict_has_only_its_keys(db):
+    customers, address = db.create_collection("c", type=Customer), {"city": "Oslo", "pin": 1}
+    customers.untyped.put("a", {"name": "Ann", "fax": "555"})
+    customers.put("a", customers["a"] | {"addresses": [{"city": "Oslo"}]})
+    for write in (
+        lambda: customers.put("b", {"name": "Bo", "pin": 1}),
+        lambda: customers.put("b", {"name": "Bo", "addresses": [address]}),
+        lambda: customers.update("a", {"pin": 1}),
+        lambda: customers.update("a", {"addresses": [address]}),
+        lambda: customers.update("a", {"$push": {"addresses": address}}),
+        lambda: customers.update("a", {"$set": {"addresses": [address]}}),
+        lambda: db.queue("q", type=Address).put(address),
+    ):
+        with pytest.raises(SchemaError, match="does not declare the field '(addresses.)?pin'"):
+            write()
+    assert dict(customers) == {"a": {"name": "Ann", "fax": "555", "addresses": [{"city": "Oslo"}]}}
+
+
+def test_a_model_may_allow_other_fields(db):
+    class Open(Payment, extra="allow"):
+        pass
+
+    payments = db.create_collection("c", type=Open)
+    payments.put("a", {"fax": "555"})
+    payments.update("a", {"iban": "X"})
+    assert payments["a"] == Open(fax="555", iban="X")
+
+
+def test_values_that_the_document_has_may_be_written_again(db):
+    orders = db.create_collection("c", type=Order)
+    first, second = {"cents": 1, "reference": "A"}, {"cents": 2, "reference": "B"}
+    orders.untyped.put("a", {"fax": "555", "payment": first, "others": [first, second]})
+    orders.update("a", {"fax": "555", "payment": first | {"cents": 3}, "others": [second]})
+    with pytest.raises(SchemaError, match="does not declare the field 'fax'"):
+        orders.update("a", {"fax": "556"})
+    assert orders.untyped["a"] == {
+        "fax": "555",
+        "payment": first | {"cents": 3},
+        "others": [second],
+        "due": "",
+    }
+    orders.put("a", Order(payment=Transfer(**first)))
+    assert orders.untyped["a"]["payment"] == first
+
+
+@pytest.mark.parametrize(
+    "upsert",
+    [
+        lambda accounts, update: accounts.update("a", update, upsert=True),
+        lambda accounts, update: accounts.update_where({"_id": "a"}, update, upsert=True),
+        lambda accounts, update: accounts.find_one_and_update({"_id": "a"}, update, upsert=True),
+    ],
+    ids=["update", "update_where", "claim"],
+)
+def test_the_operators_of_an_insert_start_from_the_defaults(db, upsert):
+    class Limits(BaseModel):
+        daily: Decimal = Decimal("2.5")
+
+    class Account(BaseModel):
+        name: str
+        limits: Limits
+        credits: int = 10
+        roles: list[str] = Field(default_factory=lambda: ["user"])
+
+    accounts = db.create_collection("c", type=Account)
+    update = {"$inc": {"credits": -1}, "$mul": {"limits.daily": 2}, "$push": {"roles": "admin"}}
+    upsert(accounts, update | {"$set": {"name": "Ann"}})
+    expected = Account(name="Ann", limits=Limits(daily=5), credits=9, roles=["user", "admin"])
+    assert accounts["a"] == expected
+    accounts.clear()
+    upsert(accounts, [{"$set": {"name": "A", "limits.daily": 1, "credits": {"$abs": "$credits"}}}])
+    assert accounts["a"].credits == 10
 
 
 def test_fields_of_other_writers_survive_a_dict_that_was_read(db):
@@ -154,26 +250,29 @@ def test_asyncio_reads_those_fields_in_a_thread(scratch):
     assert run_async(main()) == {"fax": "555", "cents": 3}
 
 
-def test_the_fields_and_defaults_of_a_schema_take_precedence(db):
+def test_the_defaults_of_a_schema_take_precedence(db):
     schema = (
         Schema("c", strict=True).add_field("cents", "int", default=5).add_field("fax", "string")
     )
     transfers = db.create_collection("c", schema, type=Transfer)
-    transfers.put("a", {"fax": "555"})
-    assert transfers.untyped["a"].to_dict() == {"cents": 5, "fax": "555"}
+    transfers.put("a", {})
+    with pytest.raises(SchemaError, match="does not declare the field 'fax'"):
+        transfers.put("a", {"fax": "555"})
+    transfers.update("b", {"$inc": {"cents": 1}}, upsert=True)
+    assert [each.to_dict() for each in transfers.untyped.values()] == [{"cents": 5}, {"cents": 6}]
 
 
 @pytest.mark.parametrize(
     ("changes", "message"),
     [
-        ({"payment": Transfer()}, "'payment.reference' is not stored"),
-        ({"others": [Payment(), Transfer()]}, "'others.reference' is not stored"),
-        ({"payment": Cash()}, "the Cash in 'payment' reads back as a Payment"),
-        ({"extra": {"key": UUID(int=1)}}, "the UUID in 'extra.key' reads back as a str"),
-        ({"due": "2027-01-04"}, "the str in 'due' reads back as a date"),
+        ({"payment": Transfer()}, "does not declare the field 'payment.reference'"),
+        ({"others": [Payment(), Transfer()]}, "does not declare the field 'others.reference'"),
+        ({"payment": Cash()}, "the Cash in 'payment' would read back as a Payment"),
+        ({"extra": {"key": UUID(int=1)}}, "the UUID in 'extra.key' would read back as a str"),
+        ({"due": "2027-01-04"}, "the str in 'due' would read back as a date"),
     ],
 )
-def test_a_value_that_reads_back_as_another_warns_before_the_write(db, changes, message):
+def test_a_value_that_reads_back_as_another_is_rejected(db, changes, message):
     orders = db.create_collection("c", type=Order)
     orders.put("a", Order())
     for write in (
@@ -183,7 +282,7 @@ def test_a_value_that_reads_back_as_another_warns_before_the_write(db, changes, 
         lambda: orders.find_one_and_update({}, {"$set": changes}),
         lambda: db.queue("q", type=Order).put(Order(**changes)),
     ):
-        with pytest.raises(UsageWarning, match=message):
+        with pytest.raises(SchemaError, match=message):
             write()
     assert orders.untyped["a"].version == 1
 
@@ -284,7 +383,7 @@ def test_a_missing_optional_field_stays_missing(db):
     assert shared["a"].limit == 1
 
 
-def test_each_operator_stores_the_fields_of_a_subclass_with_a_warning(db):
+def test_each_operator_rejects_the_fields_of_a_subclass(db):
     @dataclasses.dataclass
     class Secret(Line):
         password: str = "secret"
@@ -296,13 +395,12 @@ def test_each_operator_stores_the_fields_of_a_subclass_with_a_warning(db):
     carts, lines = db.create_collection("c", type=Cart), db.create_collection("d", type=Line)
     for write in (
         lambda: carts.update("a", {"$push": {"lines": Secret(1)}}, upsert=True),
-        lambda: carts.update("a", {"lines": [Secret(1)]}),
+        lambda: carts.update("a", {"lines": [Secret(1)]}, upsert=True),
         lambda: lines.update("a", Secret(1), upsert=True),
     ):
-        with pytest.warns(UsageWarning, match="stores the field '(lines.)?password'"):
+        with pytest.raises(SchemaError, match="does not declare the field '(lines.)?password'"):
             write()
-    stored = {"count": 1, "total": 10, "password": "secret"}
-    assert carts.untyped["a"]["lines"] == [lines.untyped["a"]] == [stored]
+    assert not carts and not lines
 
 
 def test_a_property_that_raises_rejects_the_write(db):
@@ -323,8 +421,8 @@ def test_the_rows_of_a_table_are_validated_first(db):
     with pytest.raises(SchemaError, match="document 'b'"):
         users.put_arrow(pyarrow.table({"_id": ["a", "b"], "email": ["A", None]}))
     assert not users
-    assert users.put_arrow(pyarrow.table({"_id": ["a"], "email": ["A"], "fax": [5]})) == 1
-    assert users.untyped["a"] == {"email": "a", "token": str(users["a"].token), "fax": 5}
+    assert users.put_arrow(pyarrow.table({"_id": ["a"], "email": ["A"]})) == 1
+    assert users.untyped["a"] == {"email": "a", "token": str(users["a"].token)}
 
 
 def test_an_empty_update_validates_older_documents(db):
@@ -354,20 +452,19 @@ def test_a_validator_protects_a_unique_index(db):
 def test_a_unique_index_on_the_strings_of_decimals_is_rejected(db):
     class Item(BaseModel):
         sku: str = ""
-        size: Decimal
-        price: Annotated[Decimal, pydantic.AfterValidator(lambda price: round(price, 2))]
+        size: Annotated[Decimal, pydantic.PlainSerializer(str)]
+        price: Annotated[Decimal, pydantic.PlainSerializer(lambda price: f"{price:.2f}")]
 
-    items = db.create_collection("c", type=Item, native_types=False)
+    items = db.create_collection("c", type=Item)
     for fields, where in ("size", None), (["sku", "-size"], None), ("sku", {"size": Decimal(1)}):
-        with pytest.raises(SchemaError, match="cannot compare 'size' by value"):
+        with pytest.raises(QueryError, match="'size', because its Decimal values are stored as"):
             items.create_index(fields, unique=True, where=where)
     assert not items.indexes
     items.create_index("price", unique=True)
     items.add({"size": 1, "price": "1.0"})
     with pytest.raises(UniqueError):
         items.add({"size": 2, "price": "1.00"})
-    items.untyped.create_index("size", unique=True)
-    assert len(db.collection("c", type=Item)) == 1
+    assert items.count({"price": 1}) == 1
 
 
 @pytest.mark.slow

@@ -185,9 +185,7 @@ def test_values_keep_their_stored_form(db):
     model = pydantic.create_model("M", **{name: (type(v), ...) for name, v in values.items()})
     assert round_trip(db, model(**values)) == values | {
         "key": str(UUID(int=5)),
-        "day": "2024-02-29",
         "hour": "07:00:00+00:00",
-        "price": "1.10",
         "color": "red",
         "path": "a",
     }
@@ -256,7 +254,7 @@ def test_models_and_dataclasses_nest(db):
 
     assert round_trip(db, Outer([Link("https://example.com/")], Wait(span=timedelta(1)))) == {
         "links": [{"url": "https://example.com/"}],
-        "wait": {"span": "P1D"},
+        "wait": {"span": 86400},
     }
 
 
@@ -269,7 +267,7 @@ def test_schema_of_a_model_with_json_types(db):
     pages = db.create_collection("pages", velocity.Schema.from_model(Page), type=Page)
     pages.untyped["a"] = {"url": "https://example.com/"}
     pages["b"] = pages["a"]
-    assert pages.untyped["a"]["wait"] == pages.untyped["b"]["wait"] == "P1D"
+    assert pages.untyped["a"]["wait"] == pages.untyped["b"]["wait"] == 86400
     with pytest.raises(velocity.SchemaError):
         pages.update("a", {"url": 5})
 

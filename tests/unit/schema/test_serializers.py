@@ -1,4 +1,4 @@
-"""A write warns if a serializer would change a stored value."""
+"""A write raises if a serializer would change a stored value."""
 
 import math
 from datetime import UTC, datetime
@@ -7,7 +7,7 @@ from typing import Annotated, Any
 import pytest
 
 import velocity
-from velocity import UsageWarning
+from velocity import SchemaError
 
 pydantic = pytest.importorskip("pydantic")
 
@@ -39,17 +39,18 @@ class Faithful(pydantic.BaseModel):
     extra: Any = (1, 2)
 
 
-@pytest.fixture(params=[{}, {"default": str}, {"native_types": True}], ids=str)
+@pytest.fixture(params=[{}, {"default": str}], ids=str)
 def db(request):
     with velocity.open(**request.param) as db:
         yield db
 
 
-def test_masked_value_is_not_written_silently(db):
+def test_a_masked_value_is_rejected(db):
     payees, secret = db.create_collection("c", type=Payee), Payee(account="1234")
     payees.put("a", Payee())
     for write in (
         lambda: payees.put("a", secret),
+        lambda: payees.put("a", {"account": "1234"}),
         lambda: payees.add_many([Payee(cards=[Card(number="1234")])]),
         lambda: payees.update("a", {"account": "1234"}),
         lambda: payees.update("a", secret),
@@ -59,21 +60,29 @@ def test_masked_value_is_not_written_silently(db):
         lambda: payees.compare_and_swap("a", value={"account": "1234"}, expected_version=1),
         lambda: db.queue("q", type=Payee).put(secret),
     ):
-        with pytest.raises(UsageWarning, match="changes '(account|cards.number)'") as caught:
+        with pytest.raises(SchemaError, match="changes '(account|cards.number)'") as caught:
             write()
         assert "1234" not in str(caught.value)
     assert dict(payees) == {"a": Payee()}
 
 
-def test_rounding_may_be_intended(db):
+def test_the_serializer_of_another_class_cannot_mask_a_value(db):
+    cards = db.create_collection("c", type=pydantic.create_model("Plain", number=(str, "")))
+    cards.put("a", {})
+    for write in cards.put, cards.update:
+        with pytest.raises(SchemaError, match="changes 'number'"):
+            write("a", Card(number="1234"))
+
+
+def test_a_rounded_value_is_rejected(db):
     points = db.create_collection("c", type=Rounded)
     points.put("a", Rounded(x=0.5))
-    with pytest.warns(UsageWarning, match="changes 'x'"):
+    with pytest.raises(SchemaError, match="changes 'x'"):
         points.put("a", Rounded(x=0.54))
     assert points["a"].x == 0.5
 
 
-def test_other_differences_do_not_warn(db):
+def test_other_differences_are_accepted(db):
     things = db.create_collection("c", type=Faithful, id_field="id")
     thing = Faithful(at=datetime(2026, 1, 1, tzinfo=UTC))
     thing.name = "ANN"

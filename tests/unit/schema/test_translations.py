@@ -45,11 +45,10 @@ def outcome(function, *arguments):
         return str(error)
 
 
-@pytest.mark.parametrize("native_types", [False, True])
 @pytest.mark.parametrize("model", MODELS)
-def test_plans_agree_with_the_translation(model, native_types):
+def test_plans_agree_with_the_translation(model):
     rng, names = random.Random(1), [*FIELDS, "Text", "_id", "tags.0"]
-    with velocity.open(native_types=native_types) as db:
+    with velocity.open() as db:
         typed = db.create_collection("c", type=MODELS[model], id_field="id")
     cached, scope = typed._translations, typed._scope
     for name in names:

@@ -9,7 +9,7 @@ from uuid import UUID
 import pytest
 
 import velocity
-from velocity import QueryError, SchemaError, UsageWarning
+from velocity import QueryError, SchemaError
 
 msgspec = pytest.importorskip("msgspec")
 pydantic = pytest.importorskip("pydantic")
@@ -123,8 +123,8 @@ def test_bound_of_another_kind_is_rejected(make):
     pages = make(Page)
     pages["a"] = Page(local=datetime(2022, 1, 1, 12))
     assert pages.count({"local": {"$gt": date(2022, 1, 1), "$lt": "2022-01-02"}}) == 1
-    for name, bound in (("at", AT.date()), ("at", "2022-01"), ("plain", datetime(2022, 1, 1))):
-        with pytest.raises(QueryError, match="with a time zone.*change its type to pydantic.Naive"):
+    for name, bound in (("at", AT.date()), ("at", "2022-01")):
+        with pytest.raises(QueryError, match="requires a datetime with a time zone"):
             pages.count({name: {"$gt": bound}})
     for name in ("local", "day"):
         with pytest.raises(QueryError, match="requires a (NaiveDatetime|date), got"):
@@ -147,20 +147,34 @@ class Account(BaseModel):
     logins: list[Login] = []
 
 
-def test_losing_an_excluded_value_warns(make):
-    accounts, secret = make(Account), Account(logins=[Login(password="x")])
+def test_an_excluded_value_is_rejected_unless_it_is_the_default(make):
+    accounts, secret = make(Account), Account(logins=[Login(password="hunter2")])
     accounts["a"] = Account(logins=[Login()])
-    accounts.update("a", {"$set": {"logins.0.password": "x"}})
-    assert accounts["a"] == secret
+    accounts.update("a", {"logins": [{"password": ""}]})
     for write in (
-        lambda: accounts.put("b", accounts["a"]),
-        lambda: accounts.add(secret),
+        lambda: accounts.put("a", secret),
+        lambda: accounts.put("a", {"logins": [{"password": "hunter2"}]}),
         lambda: accounts.add_many([secret]),
-        lambda: accounts.put_many({"b": secret}),
+        lambda: accounts.update("a", secret),
+        lambda: accounts.update("a", {"$set": {"logins.0.password": "hunter2"}}),
+        lambda: accounts.update("a", {"$set": {"logins.$[].password": "hunter2"}}),
+        lambda: accounts.update("a", {"$push": {"logins": secret.logins[0]}}),
     ):
-        with pytest.warns(UsageWarning, match="'logins.password' is not stored") as caught:
+        with pytest.raises(SchemaError, match="'logins.(.*)password' cannot be stored") as caught:
             write()
-        assert [each.filename for each in caught] == [__file__]
+        assert "hunter2" not in str(caught.value)
+    assert accounts.untyped["a"].version == 2
+
+
+def test_an_excluded_value_of_another_writer_stays(make):
+    logins = make(Login)
+    logins.untyped["a"] = {"password": "x"}
+    logins["a"] = logins["a"]
+    logins.update("a", {"password": "x"})
+    for update in {"password": "y"}, Login(password="y"):
+        with pytest.raises(SchemaError, match="'password' cannot be stored"):
+            logins.update("a", update)
+    assert logins.untyped["a"] == {"password": "x"}
 
 
 class Patch(BaseModel):
@@ -176,7 +190,7 @@ def test_instances_of_other_models(make):
     pages.update("a", Patch(url="https://a.com", day=None), exclude_unset=False)
     assert pages["a"] == Page(n=5, url="https://a.com", email="patched")
     pages.put("b", Visit())
-    with pytest.warns(UsageWarning, match="stores the field 'logins'"):
+    with pytest.raises(SchemaError, match="does not declare the field 'logins'"):
         pages.put("b", Account())
 
 
@@ -213,7 +227,6 @@ def test_typed_dict_of_typing_extensions(make):
     things = make(Priced)
     things["a"] = {"price": Decimal(1)}
     assert things["a"] == {"price": Decimal(1)}
-    with pytest.raises(QueryError, match="stored as strings"):
-        things.find(sort="price")
+    assert things.count({"price": "1.0"}) == 1
     fields = velocity.Schema.from_model(Priced).fields
     assert [each.required for each in fields.values()] == [True, False]

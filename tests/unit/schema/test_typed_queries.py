@@ -2,6 +2,7 @@
 
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
+from fractions import Fraction
 from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Annotated
@@ -16,19 +17,21 @@ pydantic = pytest.importorskip("pydantic")
 Stamp = Annotated[datetime, pydantic.PlainSerializer(lambda at: int(at.timestamp()))]
 AT = datetime(2024, 1, 1, tzinfo=UTC)
 ONE = Decimal(1)
+Text = Annotated[Decimal, pydantic.PlainSerializer(str)]
 
 
 class Options(dict):
     """The keyword arguments of a call."""
 
 
-class Line(pydantic.BaseModel, ser_json_timedelta="float"):
-    price: Decimal = ONE
+class Line(pydantic.BaseModel):
+    price: Text = ONE
     seconds: timedelta = timedelta(0)
 
 
 class Order(pydantic.BaseModel):
-    total: Decimal | None = None
+    total: Text | None = None
+    share: Fraction = Fraction(1)
     rate: Annotated[Decimal, pydantic.PlainSerializer(float)] = ONE
     wait: timedelta = timedelta(0)
     host: IPv4Address | None = None
@@ -39,7 +42,7 @@ class Order(pydantic.BaseModel):
     serial: Annotated[int, pydantic.PlainSerializer(str)] = 0
     numbers: pydantic.Json[list[int]] = []
     local: pydantic.NaiveDatetime | None = None
-    prices: list[Decimal] = []
+    prices: list[Text] = []
     lines: list[Line] = []
 
 
@@ -49,48 +52,12 @@ def orders():
         yield db.create_collection("c", type=Order)
 
 
-NUMBERS = "0 -0.00 0E+3 1 1.0 1.00 -1.0 10 1E+1 1.0E+1 100 0.1 0.10 1.01 1.5E-9 1.50E-9 1E+30 15"
-
-
-@pytest.mark.parametrize("indexed", [False, True])
-def test_decimals_are_equal_by_value(orders, indexed):
-    if indexed:
-        orders.create_index("total")
-    numbers = {text: Decimal(text) for text in NUMBERS.split()}
-    orders.put_many({text: Order(total=n, prices=[n]) for text, n in numbers.items()})
-    for number in [*numbers.values(), 10, 1.0]:
-        equal = {text for text, other in numbers.items() if other == number}
-        for filter in (
-            {"total": number},
-            {"total": {"$eq": number}},
-            {"total": {"$not": {"$nin": [number]}}},
-            {"prices": {"$all": [number]}},
-            {"prices": {"$elemMatch": {"$in": [number]}}},
-        ):
-            assert set(orders.find(filter).ids) == equal, filter
-        assert set(orders.find({"total": {"$ne": number}}).ids) == numbers.keys() - equal
-    assert orders.distinct("total") == sorted(set(numbers.values()))
-    orders.add_many(Order(total=n) for n in range(200, 500))
-    plan = orders.explain({"total": Decimal("15.0")})
-    assert plan["returned"] == 1 and (plan["documents_examined"] < 10) == indexed
-
-
-def test_pull_and_upsert_with_a_decimal(orders):
-    orders["a"] = Order(prices=[Decimal("1.00"), Decimal(2)])
-    orders.update("a", {"$pull": {"prices": ONE}})
-    assert orders["a"].prices == [2]
-    for text in ("1.50", "1.5"):
-        made = orders.find_one_and_update({"total": Decimal(text)}, {"rate": ONE}, upsert=True)
-        assert str(made.total) == "1.50"
-
-
-ABOVE_ONE = {"n": {"$gt": ONE}}
 REJECTED = [
     ("find", {"total": {"$gt": ONE}}),
     ("find", {"total": {"$gt": 1}}),
     ("find", {"serial": {"$gt": 9}}),
-    ("find", {"undeclared": {"$gt": ONE}}),
-    ("count", {"$or": [{"wait": {"$not": {"$lt": timedelta(1)}}}]}),
+    ("find", {"total": ONE}),
+    ("count", {"$or": [{"share": {"$not": {"$lt": Fraction(1)}}}]}),
     ("count", {"host": {"$gte": IPv4Address("9.0.0.0")}}),
     ("count", {"lines.0.price": {"$lte": "1"}}),
     ("count", {"lines": {"$elemMatch": {"price": {"$lt": ONE}}}}),
@@ -98,7 +65,7 @@ REJECTED = [
     ("count", {"$expr": {"$gt": ["$total", "$rate"]}}),
     ("find", {}, Options(sort="-total")),
     ("cursor", {}, Options(sort=[("lines.price", 1)])),
-    ("find_one_and_delete", {}, Options(sort="wait")),
+    ("find_one_and_delete", {}, Options(sort="share")),
     ("delete_where", {"total": {"$lt": ONE}}),
     ("watch", {"total": {"$lt": ONE}}),
     ("update", "a", {"$max": {"total": ONE}}),
@@ -118,9 +85,7 @@ REJECTED = [
     ),
     ("find", {}, Options(sort="lines")),
     ("find", {}, Options(fields={"rate": {"$max": "$prices"}})),
-    ("count", {"$expr": {"$gt": [{"$add": ["$rate", ONE]}, 1]}}),
     ("count", {"$jsonSchema": {"properties": {"total": {"minimum": 5}}}}),
-    ("aggregate", [{"$lookup": {"from": "x", "as": "x", "pipeline": [{"$match": ABOVE_ONE}]}}]),
     ("aggregate", [{"$group": {"_id": None, "t": {"$push": "$total"}}}, {"$sort": {"t.0": 1}}]),
     ("aggregate", [{"$setWindowFields": {"output": {"t": {"$max": "$total"}}}}]),
     ("aggregate", [{"$fill": {"sortBy": {"total": 1}, "output": {"due": {"method": "locf"}}}}]),
@@ -144,10 +109,10 @@ def test_filter_that_contains_itself_is_rejected(orders):
 
 
 def test_array_filters_are_checked(orders):
-    orders["a"] = Order(lines=[Line(price=Decimal("1.0")), Line(price=Decimal(2))])
+    orders["a"] = Order(lines=[Line(), Line(seconds=1)])
     update = {"$set": {"lines.$[line].seconds": timedelta(seconds=5)}}
-    orders.update("a", update, array_filters=[{"line.price": ONE}])
-    assert [line["seconds"] for line in orders.untyped["a"]["lines"]] == [5.0, 0.0]
+    orders.update("a", update, array_filters=[{"line.seconds": timedelta(0)}])
+    assert [line["seconds"] for line in orders.untyped["a"]["lines"]] == [5, 1]
     with pytest.raises(QueryError, match="stored as strings"):
         orders.update("a", update, array_filters=[{"line.price": {"$gt": 1}}])
 
@@ -172,11 +137,9 @@ def test_serializers_apply_to_primitives(orders):
     assert (orders.untyped["a"]["serial"], orders["a"].numbers) == ("5", [1])
 
 
-def test_range_of_naive_datetimes_requires_a_naive_field(orders):
+def test_a_range_of_naive_datetimes(orders):
     orders.put_many({str(n): Order(local=datetime(2024, n, 1)) for n in (9, 10)})
     assert orders.find({"local": {"$gt": datetime(2024, 9, 1)}}).ids == ["10"]
-    with pytest.raises(QueryError, match="requires a datetime with a time zone"):
-        orders.find({"stamp": {"$gt": datetime(2024, 9, 1)}})
 
 
 def test_updates_use_the_serializers_of_their_fields(orders):

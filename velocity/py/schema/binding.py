@@ -2,7 +2,7 @@
 
 import uuid
 from collections.abc import Callable
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import Any
 
 from velocity._core.document import Document
@@ -10,6 +10,7 @@ from velocity._core.errors import SchemaError
 from velocity._core.instances import INVALID, BindingBase, Special
 from velocity._core.suggestions import similar
 from velocity.py.schema.field_rules import Certain, rule_of
+from velocity.py.schema.losses import reads_unwanted, unwanted
 from velocity.py.schema.models import reader_of
 from velocity.py.schema.native import after_read, before_write
 from velocity.py.schema.places import Place, stored_names
@@ -64,6 +65,7 @@ class Binding[T](BindingBase[T]):
         self.has_integer_ids = self._id_place.classes == [int]
         self.has_text_ids = str in self._id_place.classes or not self._id_place.classes
         self._certain = self._certain_fields()
+        self._unwanted = partial(unwanted, self.root) if reads_unwanted(self.root) else None
 
     def _find_specials(
         self, id_field: str | None, version_field: str | None, revision_field: str | None
@@ -133,17 +135,19 @@ class Binding[T](BindingBase[T]):
     ) -> Any:
         """The general path of `fields`, given the stored form of the value."""
         if type(fields) is dict and declared.defaults:
-            fields = self._with_schema_defaults(fields, declared)
+            fields = self.with_schema_defaults(fields, declared)
         return ValidatedWrite(self, declared, id, fields).of_value(value, read_stored)
 
-    def _with_schema_defaults(self, fields: dict[str, Any], declared: Declarations) -> Any:
-        given = {self.root.names.get(name, name) for name in fields}
-        return {n: each for n, each in declared.defaults.items() if n not in given} | fields
+    def with_schema_defaults(self, fields: Any, declared: Declarations) -> Any:
+        """Add the schema's defaults for the model's fields. They take precedence over its own."""
+        names = self.root.names
+        missing = names.keys() - {names.get(name, name) for name in fields}
+        return {n: each for n, each in declared.defaults.items() if n in missing} | fields
 
     def completed(self, collection: str, id: str, fields: Any, declared: Declarations) -> Any:
-        """Like `fields`, for the stored form of a new document. Its undeclared fields stay."""
+        """Like `fields`, for the stored form of a new document."""
         try:
-            given = self._with_schema_defaults(fields, declared)
+            given = self.with_schema_defaults(fields, declared)
             if self.id and self.id.stored in declared.names:
                 given |= self._stored(id, {}, declared.names)
             return ValidatedWrite(self, declared, id, given).of_document()

@@ -7,14 +7,13 @@ from enum import Enum, auto
 from functools import lru_cache
 from typing import Any, NamedTuple
 
-from velocity._core.usage import warn_application
 from velocity.py.schema.coercion import REJECTED
 from velocity.py.schema.places import Place, stored_names
 from velocity.py.schema.stored import codec_of, is_pydantic
 
 Path = tuple[Any, ...]  # stored names, keys and positions
 
-_MISSING = object()
+MISSING = object()
 _SEQUENCES = (list, tuple, deque)
 
 
@@ -32,54 +31,19 @@ class Difference(NamedTuple):
     """A part of a value that does not read back equal.
 
     Attributes:
-        written: The class of the value, for STORED_FORM.
+        value: The part that was written.
         read: The class that a read returns. For UNDECLARED, it is that of the enclosing object.
     """
 
     path: Path
     cause: Cause
-    written: type = object
+    value: Any = None
     read: type = object
 
     @property
     def field(self) -> str:
         """The dotted path, without positions."""
         return ".".join(str(name) for name in self.path if type(name) is not int) or "root"
-
-    def is_stored_in(self, stored: Any, depth: int = 0) -> bool:
-        """Whether it is an undeclared field that the value at `depth` of its path contains."""
-        is_undeclared = self.cause is Cause.UNDECLARED
-        return is_undeclared and value_at(stored, self.path[depth:]) is not _MISSING
-
-    def warn(self) -> None:
-        """Issue a UsageWarning. It has no values, because they may be secret."""
-        names = {"written": self.written.__name__, "read": self.read.__name__}
-        field = f"{self.field!r:.80}" if self.path else "the value"
-        warn_application(_WARNINGS[self.cause].format(field=field, **names))
-
-
-_WARNINGS = {
-    Cause.VALIDATION: (
-        "{field} is stored as it was given, because the result of its validation would not read "
-        "back equal. Validators run on each read, so make them leave their own result unchanged"
-    ),
-    Cause.UNDECLARED: (
-        "the field {field} is not stored, because {read} does not declare it. Pass a {read}, or "
-        "declare the field"
-    ),
-    Cause.EXCLUDED: (
-        "the value of {field} is not stored, because the field has exclude=True. Remove that "
-        "setting to store it, or use a private attribute for a value that is not stored"
-    ),
-    Cause.SERIALIZER: (
-        "a serializer changes {field}, so it reads back as another value. Mask or format values "
-        "in a separate response model, and round them in a validator"
-    ),
-    Cause.STORED_FORM: (
-        "the {written} in {field} reads back as a {read}, because both are stored alike. Declare "
-        "one type for the field, or a union whose members differ in a Literal field"
-    ),
-}
 
 
 def value_at(value: Any, path: Path) -> Any:
@@ -88,17 +52,8 @@ def value_at(value: Any, path: Path) -> Any:
         try:
             value = value[name]
         except LookupError, TypeError:
-            return _MISSING
+            return MISSING
     return value
-
-
-def warn_of_ignored_field(field: str, model: type) -> None:
-    """Warn of a write that stores an undeclared field."""
-    warn_application(
-        f"the write stores the field {field!r:.80}, which reads ignore because {model.__name__} "
-        "does not declare it. Remove it if it is a secret. Otherwise declare it, or write it "
-        "through `untyped`"
-    )
 
 
 def differences(
@@ -126,13 +81,13 @@ def differences(
         yield from _of_mapping(place, written, read, path, is_serialized)
     elif isinstance(written, _SEQUENCES) and isinstance(read, _SEQUENCES):
         if len(written) != len(read):
-            yield Difference(path, Cause.SERIALIZER if is_serialized else Cause.VALIDATION)
+            yield Difference(path, Cause.SERIALIZER if is_serialized else Cause.VALIDATION, written)
         for position, pair in enumerate(zip(written, read, strict=False)):
             inner = place.child(str(position))[1]
             yield from differences(inner, *pair, (*path, position), is_serialized)
     elif not _is_equal(written, read):
         cause = Cause.SERIALIZER if is_serialized else _cause(place, written, read)
-        yield Difference(path, cause, type(written), kind)
+        yield Difference(path, cause, written, kind)
 
 
 def _of_instance(
@@ -153,34 +108,41 @@ def _of_instance(
         if name in extras:
             yield from differences(inner, value, extras[name], below, is_serialized)
         elif name not in known:
-            yield Difference(below, Cause.UNDECLARED, read=kind)
+            yield Difference(below, Cause.UNDECLARED, value, kind)
         elif (attribute := attributes[name]) is None:
             continue
-        elif is_pydantic(kind):
-            yield from _of_pydantic_field(inner, value, read, attribute, below, is_serialized)
         else:
-            yield from differences(inner, value, getattr(read, attribute), below, is_serialized)
+            yield from _of_field(inner, written, value, read, attribute, below, is_serialized)
     is_declared = place.declares(written) or isinstance(written, kind)
     if path and is_declared and not isinstance(written, Mapping) and fields.keys() <= known:
         if _generic(type(written)) is not _generic(kind):
-            yield Difference(path, Cause.STORED_FORM, type(written), kind)
+            yield Difference(path, Cause.STORED_FORM, written, kind)
 
 
-def _of_pydantic_field(
-    place: Place, value: Any, instance: Any, attribute: str, path: Path, is_serialized: bool
-) -> Iterator[Difference]:
-    codec, read = codec_of(type(instance)), getattr(instance, attribute, None)
-    is_serialized |= attribute in codec.serialized
+def _of_field(
+    place: Place,
+    written: Any,
+    value: Any,
+    instance: Any,
+    attribute: str,
+    path: Path,
+    is_serialized: bool,
+) -> list[Difference]:
+    """The class of `written` has dumped the value, and may be another than that of `instance`."""
+    codecs = [codec_of(kind) for kind in {type(written), type(instance)} if is_pydantic(kind)]
+    is_serialized |= any(attribute in each.serialized for each in codecs)
+    read = getattr(instance, attribute, None)
     found = list(differences(place, value, read, path, is_serialized))
-    field = codec.fields[attribute]
-    if found and (field.exclude or getattr(field, "exclude_if", None)):
-        found = [Difference(path, Cause.EXCLUDED)]
-    elif any(each.cause is not Cause.VALIDATION for each in found):
+    fields = (each.fields[attribute] for each in codecs if attribute in each.fields)
+    if found and any(each.exclude or getattr(each, "exclude_if", None) for each in fields):
+        return [Difference(path, Cause.EXCLUDED, value)]
+    if is_pydantic(type(instance)) and any(each.cause is not Cause.VALIDATION for each in found):
         with suppress(*REJECTED):  # the value may not have been validated yet
-            if not any(differences(place, codec.validate_field(attribute, value), read, path)):
+            validated = codec_of(type(instance)).validate_field(attribute, value)
+            if not any(differences(place, validated, read, path)):
                 lost = [each for each in found if each.cause is Cause.UNDECLARED]
-                found = lost or [Difference(path, Cause.VALIDATION)]
-    yield from found
+                return lost or [Difference(path, Cause.VALIDATION)]
+    return found
 
 
 def _of_mapping(
@@ -195,11 +157,11 @@ def _of_mapping(
             inner = place.child(key)[1]
             yield from differences(inner, value, read[key], (*path, key), is_serialized)
         elif is_serialized:
-            yield Difference(path, Cause.SERIALIZER)
+            yield Difference(path, Cause.SERIALIZER, written)
         elif place.names:  # a TypedDict
-            yield Difference((*path, key), Cause.UNDECLARED, read=place.classes[0])
+            yield Difference((*path, key), Cause.UNDECLARED, value, place.classes[0])
         elif not isinstance(key, str) and not place.values.classes and str(key) in read:
-            yield Difference(path, Cause.STORED_FORM, type(key), str)
+            yield Difference(path, Cause.STORED_FORM, key, str)
         else:
             yield Difference(path, Cause.VALIDATION)
 

@@ -85,8 +85,10 @@ class Form(Encoder):
             return lambda value, json: self.encode(dict(value), json)
         if isinstance(value, (list, tuple, deque)):
             return self._sequence
-        if isinstance(value, (Decimal, date, re.Pattern)):
+        if isinstance(value, (Decimal, date)):
             return lambda value, json: value
+        if isinstance(value, re.Pattern):  # an operand, or the value of a pydantic field
+            return lambda value, json: value if json is FOREIGN else _json_form(value, json)
         if isinstance(value, timedelta):
             return lambda value, json: seconds_of(value) if json is FOREIGN else value
         if is_pydantic(kind):

@@ -1,21 +1,16 @@
-"""The rule of typed writes: store the validated instance, and report what would not read back."""
+"""The rule of typed writes: store the validated instance, or raise if it would not read back."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
 from velocity._core.instances import INVALID
-from velocity.py.schema.differences import (
-    Cause,
-    Difference,
-    differences,
-    value_at,
-    warn_of_ignored_field,
-)
+from velocity.py.schema.differences import MISSING, Cause, Difference, differences, value_at
+from velocity.py.schema.losses import LossError, require_stored, unwanted
 from velocity.py.schema.retained import Retainer, with_untouched
 from velocity.py.values.equality import copied, values_equal
 
@@ -30,7 +25,7 @@ class Declarations:
     """The top-level fields that a collection's schema and indexes declare.
 
     Attributes:
-        names: These are stored even if they are the id field, or the model lacks them.
+        names: These are stored even if they are the id field or an alias.
         defaults: Those of the schema, which take precedence over the model's.
         allowed: The fields of a strict schema. None means any.
         change: The last change of a definition in this process before they were read.
@@ -47,7 +42,8 @@ class Declarations:
 class ValidatedWrite:
     """The fields of one document, and the instance that they are read as.
 
-    Raises one of INVALID if there is no such instance.
+    Raises one of INVALID if there is no such instance, or if a value would be lost. A value that
+    the stored document already has stays, also if the model would not write it.
     """
 
     def __init__(
@@ -59,49 +55,54 @@ class ValidatedWrite:
         self._instance = self._read(given)
 
     def of_value(self, value: Any, read_stored: ReadStored | None) -> Any:
-        """Return the fields to store for the instance or the dict that was given.
+        """Return the fields to store for the instance or the dict that was given."""
+        stored: dict[str, Any] = {}
+        lost = self._losses(value)
+        if found := lost + _ordinary(self._binding, unwanted(self._binding.root, self._given)):
+            if read_stored and (old := read_stored(self._id)) is not None:
+                stored = old.to_dict()
+            require_stored(found, stored)
+            self._restore(lost)
+            for each in self._losses(value):
+                if (
+                    value_at(self._given, each.path) is MISSING
+                    or each.cause is not Cause.UNDECLARED
+                ):
+                    raise LossError(each)
+        present = dict.fromkeys(self._declared.names) | stored
+        return self._stable(self._retaining(self._dumped(), present), stored)
 
-        Undeclared fields are kept, because a handle of a subclass may read them. They cause a
-        warning, unless the document that `read_stored` returns has the same values.
-        """
-        found = self._differences(value, self._instance)
-        lost = [each for each in found if each.cause is not Cause.VALIDATION]
-        stored: Mapping[str, Any] = {}
-        if read_stored and any(each.cause is Cause.UNDECLARED for each in lost):
-            stored = {} if (old := read_stored(self._id)) is None else old.to_dict()
-        present = dict.fromkeys(self._declared.names) | dict(stored)
-        fields = self._retaining(self._dumped(), present)
-        fields = self._stable(fields, self._binding.is_instance(value), {})
+    def _restore(self, lost: list[Difference]) -> None:
+        """Put the values that the model has left out or changed back into the given fields."""
         for each in lost:
-            if not each.is_stored_in(fields):
-                each.warn()
-            elif each.path[0] not in self._declared.names:
-                if not values_equal(value_at(fields, each.path), value_at(stored, each.path)):
-                    warn_of_ignored_field(each.field, each.read)
-        return fields
+            if each.path and type(parent := value_at(self._given, each.path[:-1])) in (dict, list):
+                parent[each.path[-1]] = self._binding.form.encode(each.value)
+        self._instance = self._read(self._given)
 
     def of_document(self) -> Any:
-        """Return the fields to store for a new document. It keeps its undeclared fields."""
-        return self._stable(self._retaining(self._dumped(), self._given, adds_none=True), False, {})
+        """Return the fields to store for the document that an upsert inserts."""
+        require_wanted(self._binding, self._given, {})
+        require_stored(self._of_other_members(self._given), {})
+        return self._stable(self._retaining(self._dumped(), self._given, adds_none=True), {})
 
-    def of_update(self, old: Mapping[str, Any] | None, is_validated: bool) -> Any:
-        """Return the fields to store for the result of an update. It keeps its undeclared fields.
+    def of_update(self, old: Mapping[str, Any] | None) -> Any:
+        """Return the fields to store for the result of an update, after `require_wanted`.
 
         Args:
             old: The fields before the update. Those that it does not affect stay as they are.
                 None stores the validated values of all fields.
-            is_validated: Whether the new values come from an instance of the model.
         """
         given, root = self._given, self._binding.root
         validated = self._dumped()
         if old is not None and not values_equal(validated, given):
+            require_stored(self._of_other_members(_changed(given, old)), old)
             old_validated = None
             with suppress(*INVALID):  # the update repairs the document
                 before = ValidatedWrite(self._binding, self._declared, self._id, old, self._version)
                 old_validated = before._dumped()
             if old_validated is not None:
                 validated = with_untouched(root, validated, given, old, old_validated)
-        return self._stable(self._retaining(validated, given), is_validated, old or {})
+        return self._stable(self._retaining(validated, given), old or {})
 
     def _dumped(self) -> Any:
         """Return the stored form of the instance."""
@@ -126,38 +127,27 @@ class ValidatedWrite:
             if name in given or (name not in specials and (allowed is None or name in allowed))
         }
 
-    def _stable(self, fields: Any, is_validated: bool, old: Mapping[str, Any]) -> Any:
-        """Return the fields, with the given values for those that would not read back equal."""
+    def _stable(self, fields: Any, old: Mapping[str, Any]) -> Any:
+        """Return the fields, with the old values for those that would not read back equal."""
         given = self._given
         if values_equal(fields, given) or not (changes := self._changes(fields)):
             return fields
         volatile = changes.keys() & self._changes(given).keys()
-        for path in volatile:
-            if changes[path].cause is Cause.VALIDATION:
+        for path, each in changes.items():
+            if path not in volatile:
+                if not values_equal(value_at(given, path), value_at(old, path)):
+                    raise LossError(each)
+            elif each.cause is Cause.VALIDATION:
                 raise ValueError(
-                    f"{changes[path].field!r:.80} would read back as another value each time. Set "
-                    "it before the write, and not in a validator"
+                    f"{each.field!r:.80} would read back as another value each time. Set it before "
+                    "the write, and not in a validator"
                 )
-        unstable = [each for path, each in changes.items() if path not in volatile]
-        for each in unstable:
-            if not values_equal(value_at(given, each.path[:1]), value_at(old, each.path[:1])):
-                self._report(each, is_validated)
         if type(fields) is not dict or type(given) is not dict:  # the body of a job
             return given
-        names = {name for each in unstable for name in each.path[:1]}
+        names = {name for path in changes.keys() - volatile for name in path}
         stable = {name: each for name, each in fields.items() if name not in names}
         stable |= {name: given[name] for name in names & given.keys()}
         return stable if self._changes(stable).keys() <= volatile else given
-
-    def _report(self, change: Difference, is_validated: bool) -> None:
-        """The given value is kept in place of one that a serializer would mask or round."""
-        if change.cause is Cause.VALIDATION:
-            raise ValueError(
-                f"{change.field!r:.80} would read back as another value, because its validation "
-                "changes its own result. Convert the value before the write, and not in a validator"
-            )
-        if not is_validated:
-            Difference(change.path, Cause.VALIDATION).warn()
 
     def _changes(self, fields: Any) -> dict[Any, Difference]:
         """Return how these fields would be read unlike the instance, by top-level path."""
@@ -167,10 +157,36 @@ class ValidatedWrite:
             found = [Difference((), Cause.VALIDATION)]
         return {each.path[:1]: each for each in found}
 
+    def _losses(self, value: Any) -> list[Difference]:
+        """Return the parts of a value that the instance lacks."""
+        found = self._differences(value, self._instance)
+        return [each for each in found if each.cause is not Cause.VALIDATION]
+
+    def _of_other_members(self, fields: Any) -> Iterator[Difference]:
+        """Yield the fields that a union declares, but not the member that an object is read as."""
+        for each in self._losses(fields):
+            if each.cause is Cause.UNDECLARED and len(each.path) > 1:
+                parent = self._binding.root.at(".".join(map(str, each.path[:-1])))
+                if each.path[-1] in parent.names:
+                    yield each
+
     def _differences(self, value: Any, instance: Any) -> list[Difference]:
-        specials = {(name,) for each in self._binding.specials for name in each.aliases}
-        found = differences(self._binding.root, value, instance)
-        return [each for each in found if each.path[:1] not in specials]
+        return _ordinary(self._binding, differences(self._binding.root, value, instance))
 
     def _read(self, fields: Any) -> Any:
         return self._binding._read_back(self._id, self._version, copied(fields))  # it may modify
+
+
+def require_wanted(binding: Binding[Any], fields: Any, old: Mapping[str, Any]) -> None:
+    """Raise LossError if an update adds or changes an undeclared or excluded field."""
+    require_stored(_ordinary(binding, unwanted(binding.root, _changed(fields, old))), old)
+
+
+def _changed(fields: Mapping[str, Any], old: Mapping[str, Any]) -> dict[str, Any]:
+    return {n: each for n, each in fields.items() if not values_equal(each, old.get(n, MISSING))}
+
+
+def _ordinary(binding: Binding[Any], found: Iterable[Difference]) -> list[Difference]:
+    """Leave out the id, version and revision fields, which reads set."""
+    specials = {(name,) for each in binding.specials for name in each.aliases}
+    return [each for each in found if each.path[:1] not in specials]

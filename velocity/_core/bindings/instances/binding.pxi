@@ -50,7 +50,7 @@ cdef class BindingBase:
     cdef public list specials
     cdef public Encoder form
     cdef public object model, root
-    cdef public object _read, _before_write, _id_place
+    cdef public object _read, _before_write, _id_place, _unwanted
     cdef public bint has_integer_ids, has_text_ids, _may_be_scalar, _has_aliases
     cdef public bint _is_checked_here, _has_validators
     cdef public tuple _special_attributes
@@ -118,7 +118,8 @@ cdef class BindingBase:
                 if self._certain is not None and has_classes(fields, self._certain):
                     return fields
                 if self.reads_back_same(id, value, fields):
-                    return fields
+                    if self._unwanted is None or not any(self._unwanted(fields)):
+                        return fields
             return self._validated(id, value, fields, declared, read_stored)
         except INVALID as error:
             raise self._invalid(collection, None if new else id, error) from error

@@ -1,105 +1,109 @@
-"""Warns of the values of an update that would not read back equal.
+"""Rejects the values of an update that would not read back equal.
 
 It gets the update as the application has given it, because the stored form has already lost them.
+Undeclared fields stay in that form, and validation.py finds them in the results.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from functools import lru_cache, partial
 from typing import Any, Union
 
-from velocity._core.errors import SchemaError
-from velocity.py.language.id_field import ID
-from velocity.py.schema.binding import Binding
+from velocity._core.errors import NOTHING_CHANGED, SchemaError
+from velocity.py.api.typed.expressions import is_constant
 from velocity.py.schema.coercion import REJECTED
 from velocity.py.schema.differences import (
+    MISSING,
     Cause,
+    Difference,
     Path,
     differences,
     fields_for,
-    warn_of_ignored_field,
+    value_at,
 )
+from velocity.py.schema.losses import LossError, is_excluded
 from velocity.py.schema.models import Reader, value_reader
 from velocity.py.schema.native import after_read
 from velocity.py.schema.places import Place
-from velocity.py.schema.stored import PRIMITIVES
-from velocity.py.schema.validated import Declarations
+from velocity.py.schema.stored import PRIMITIVES, Form, is_pydantic
 
 _ASSIGNING = frozenset("$set $setOnInsert $addFields $min $max $push $addToSet".split())
 
+type Losses = Iterator[Difference]
 
-class Assignments:
-    """Checks the updates of one collection.
 
-    Args:
-        binding: Its model.
-        declared: What its schema and indexes declare.
-    """
+def check_assignments(collection: str, root: Place, update: Any, exclude_unset: bool) -> None:
+    """Raise SchemaError for a loss in fields, an instance, operators or a pipeline."""
+    for loss in _Assignments(root, exclude_unset).of_update(update):
+        raise SchemaError(
+            f"cannot update {collection!r}: {LossError(loss)}", effect=NOTHING_CHANGED
+        )
 
-    def __init__(self, binding: Binding[Any], declared: Declarations) -> None:
-        self._binding, self._root, self._declared = binding, binding.root, declared
 
-    def check(self, update: Any, exclude_unset: bool = True) -> None:
-        """Check fields, an instance, operators or a pipeline."""
+class _Assignments:
+    def __init__(self, root: Place, exclude_unset: bool) -> None:
+        self._root, self._exclude_unset = root, exclude_unset
+
+    def of_update(self, update: Any) -> Losses:
         if isinstance(update, (list, tuple)):
             for stage in update:
-                self._check_operators(stage, exclude_unset, is_stage=True)
+                yield from self._of_operators(stage, is_stage=True)
+                yield from self._of_expression(stage)
         elif isinstance(update, Mapping):
-            self._check_value(self._root, update, ())
-            self._check_operators(update, exclude_unset, is_stage=False)
+            yield from self._of_value(self._root, update, ())
+            yield from self._of_operators(update, is_stage=False)
         else:
-            self._check_patch(update, exclude_unset)
+            yield from self._of_patch(update, self._exclude_unset)
 
-    def _check_operators(self, update: Any, exclude_unset: bool, is_stage: bool) -> None:
+    def _of_operators(self, update: Any, is_stage: bool) -> Losses:
         for operator in _ASSIGNING & update.keys() if isinstance(update, Mapping) else ():
             if not isinstance(changes := update[operator], Mapping):
-                self._check_patch(changes, exclude_unset and operator == "$set")
+                yield from self._of_patch(changes, self._exclude_unset and operator == "$set")
                 continue
-            for path, value in changes.items():
+            for name, value in changes.items():
                 if operator in ("$push", "$addToSet"):
                     value = value.get("$each", [value]) if isinstance(value, Mapping) else [value]
-                if not is_stage or not (isinstance(value, Mapping) or str(value).startswith("$")):
-                    self._check_path(self._root, str(path).split("."), value, ())
+                if not is_stage or is_constant(value):
+                    path, place = self._root.resolve(str(name))
+                    yield from self._of_value(place, value, (*path.split("."),))
 
-    def _check_patch(self, patch: Any, exclude_unset: bool) -> None:
+    def _of_expression(self, value: Any) -> Losses:
+        """An instance within an expression belongs to no field, and is stored by its own class."""
+        if isinstance(value, (Mapping, list, tuple)):
+            for each in value.values() if isinstance(value, Mapping) else value:
+                yield from self._of_expression(each)
+        elif is_pydantic(type(value)):
+            yield from _read_back(_place_of(type(value), self._root.form), value, ())
+
+    def _of_patch(self, patch: Any, exclude_unset: bool) -> Losses:
+        kind, model = type(patch), self._root.hints[0]
         was_set = getattr(patch, "model_fields_set", None) if exclude_unset else None
-        for name, value in (fields_for(patch, self._binding.model) or {}).items():
-            if was_set is not None and name not in was_set and name in type(patch).model_fields:
-                continue
+        own = _place_of(kind, self._root.form)
+        for name, value in (fields_for(patch, model) or {}).items():
             stored, place = self._root.child(name)
-            if not self._is_ignored(self._root, name):
-                self._check_value(place, value, (stored,))
-            elif value is not None:
-                warn_of_ignored_field(name, self._binding.model)
+            if was_set is not None and name not in was_set and name in kind.model_fields:
+                continue
+            if is_excluded(kind, name, value):
+                yield Difference((stored,), Cause.EXCLUDED, value)
+            if kind is not model and (own.has_serializers or own.has_unstored):
+                yield from _read_back(own.child(name)[1], value, (stored,))
+            yield from self._of_value(place, value, (stored,))
 
-    def _check_path(self, place: Place, names: list[Any], value: Any, path: Path) -> None:
-        for name in names:
-            is_position = str(name).isdigit() or str(name).startswith("$")
-            if not is_position and self._is_ignored(place.element, name):
-                field = ".".join(map(str, (*path, name)))
-                return warn_of_ignored_field(field, place.element.classes[0])
-            stored, place = place.child(name)
-            path = (*path, stored)
-        self._check_value(place, value, path)
-
-    def _is_ignored(self, place: Place, name: Any) -> bool:
-        is_known = place is self._root and (name in self._declared.names or name == ID)
-        return place.ignores(name) and not is_known and "." not in str(name)  # see check_update
-
-    def _check_value(self, place: Place, value: Any, path: Path) -> None:
+    def _of_value(self, place: Place, value: Any, path: Path) -> Losses:
         if isinstance(value, Mapping) and (place.names or place.values.names):
             for name, each in value.items():
-                self._check_path(place, [name], each, path)
+                stored, inner = place.child(name)
+                yield from self._of_value(inner, each, (*path, stored))
         elif isinstance(value, (list, tuple)) and place.element.names:
-            for each in value:
-                self._check_value(place.element, each, path)
-        elif self._may_change(place, value) and (read := _reader(place)) is not None:
-            with suppress(SchemaError, *REJECTED):  # validation reports it
-                _check_read_back(place, value, path, read)
+            for position, each in enumerate(value):
+                yield from self._of_value(place.child(str(position))[1], each, path)
+        elif type(value) not in PRIMITIVES or len(place.classes) > 1 or self._root.has_serializers:
+            yield from _read_back(place, value, path)
 
-    def _may_change(self, place: Place, value: Any) -> bool:
-        is_union = len(place.classes) > 1
-        return type(value) not in PRIMITIVES or is_union or self._root.has_serializers
+
+@lru_cache(maxsize=512)
+def _place_of(kind: type, form: Form) -> Place:
+    return Place([kind], form)
 
 
 @lru_cache(maxsize=4096)
@@ -115,13 +119,16 @@ def _reader(place: Place) -> Reader | None:
     return read if restore is None else lambda stored: read(restore(stored))
 
 
-def _check_read_back(place: Place, value: Any, path: Path, read: Reader) -> None:
-    written = value if place.validate is None else place.validate(value)
-    stored = place.encode(written)
-    is_field = place.validate is not None and not place.has_models
-    is_serialized = is_field and stored != place.undeclared.encode(written)
-    for each in differences(place, written, read(stored), path, is_serialized):
-        if each.is_stored_in(stored, len(path)):
-            warn_of_ignored_field(each.field, each.read)
-        elif each.cause is not Cause.VALIDATION:
-            each.warn()
+def _read_back(place: Place, value: Any, path: Path) -> Losses:
+    if (read := _reader(place)) is None:
+        return
+    with suppress(SchemaError, *REJECTED):  # validation reports it
+        written = value if place.validate is None else place.validate(value)
+        stored = place.encode(written)
+        is_field = place.validate is not None and not place.has_models
+        is_serialized = is_field and stored != place.undeclared.encode(written)
+        for each in differences(place, written, read(stored), path, is_serialized):
+            is_kept = value_at(stored, each.path[len(path) :]) is not MISSING
+            if each.cause is not Cause.VALIDATION:
+                if each.cause is not Cause.UNDECLARED or not is_kept:
+                    yield each

@@ -51,7 +51,6 @@ from velocity.py.api.typed.pipelines import selecting_id, stored_pipeline, store
 from velocity.py.api.typed.results import TypedChangeEvent, TypedSearchHit, TypedWatch
 from velocity.py.api.typed.scope import require_equality
 from velocity.py.api.typed.validation import (
-    REVALIDATION,
     Start,
     Validate,
     ValidatedClaim,
@@ -68,8 +67,6 @@ from velocity.py.api.writes.filtered_writes import (
 from velocity.py.language.arguments import SortOrder
 from velocity.py.language.id_field import ID
 from velocity.py.language.projections import returned_part
-from velocity.py.language.updates import Change
-from velocity.py.language.upsert import new_document
 from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import signed_fields
 from velocity.py.records.results import CASRequest
@@ -99,9 +96,10 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
     atomicity. With an id field, an id may also be given as a value of that field's type.
 
     Reads and writes raise `SchemaError` for a document that is not valid for the type, and have
-    then changed nothing. Stored fields that the type does not declare are ignored, and are lost if
-    the instance is written back. A query raises `QueryError` for a path that the type does not
-    declare, or if its result would depend on the order of values that are stored as strings.
+    then changed nothing. So does a write of an undeclared field, or of a value that would not read
+    back equal. Stored fields that the type does not declare are ignored, and are lost if the
+    instance is written back. A query raises `QueryError` for a path that the type does not declare,
+    or if its result would depend on the order of values that are stored as strings.
 
     Attributes:
         untyped: The underlying `Collection`.
@@ -568,12 +566,6 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         part: Any = returned_part(fields)
         return lambda document: _validated(convert, part(document))
 
-    def _new_document(self, filter: Filter, change: Change) -> Document:
-        """An upsert inserts the filter's values as they were given, and the type's defaults."""
-        seed = stored_filter(self._scope, filter or {})
-        new = new_document(seed, change, self._binding.new_id)
-        return Document(new.id, self._completed(new))
-
     @takes_keywords
     def find_one_and_update(
         self,
@@ -612,9 +604,9 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
         convert = self._returned(fields)
         claim = partial(
             ValidatedClaim,
-            as_given if is_harmless else self._validator(update),
+            as_given if is_harmless else self._validator(),
             self._start(starts),
-            create=partial(self._new_document, filter),
+            create=partial(self._new_document, matching, starts),
             convert=convert,
             return_new=return_new,
             needs_revision=self._binding.revision is not None,
@@ -678,8 +670,8 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
             return self._call("update_where", int, matching, update, **options)
 
         def run(of: Collection) -> int:
-            validate = self._validator(REVALIDATION if revalidates else fields)
-            create = partial(self._new_document, filter)
+            validate = as_given if is_direct else self._validator(revalidates)
+            create = partial(self._new_document, matching, starts)
             arguments = self._start(starts), of, update, matching, filters
             compiled = ValidatedUpdate(validate, *arguments, create=create)
             write: Callable[..., int] = partial(validated_writes.update_matches, of, compiled)

@@ -1,7 +1,8 @@
 """Stores the defaults that reads give to missing fields: all of them, or those of an update."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import MISSING
 from functools import partial
 from typing import Any
 
@@ -13,7 +14,13 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.writes.attempts import Attempts
 from velocity.py.api.writes.batched_writes import all_ids, next_batch, report_progress
 from velocity.py.api.writes.filtered_writes import APPLICATION_LEASE
+from velocity.py.language.updates import Change
 from velocity.py.records.enums import Consistency
+from velocity.py.schema.binding import Binding
+from velocity.py.schema.field_rules import COMPUTED, FieldRule, rule_of
+from velocity.py.schema.model_fields import declared_fields
+from velocity.py.schema.places import Place
+from velocity.py.schema.validated import Declarations
 from velocity.py.values.equality import values_equal
 
 Complete = Callable[[Document], Any]  # returns a document's fields with all defaults
@@ -58,6 +65,49 @@ def _with_default(value: Any, whole: Any, names: Sequence[str]) -> Any:
         return value
     made = _with_default(value[name], default, names[1:]) if name in value else default
     return value | {name: made}
+
+
+class Inserting:
+    """The `Change` of an upsert that inserts. It starts from the defaults at some paths."""
+
+    def __init__(
+        self, change: Change, binding: Binding[Any], declared: Declarations, paths: list[str]
+    ) -> None:
+        self.new_id = change.new_id
+        self._change, self._binding, self._declared, self._paths = change, binding, declared, paths
+
+    def apply(
+        self, fields: Mapping[str, Any], id: str | None = None, inserting: bool = False
+    ) -> dict[str, Any]:
+        rule, root = rule_of(self._binding.model), self._binding.root
+        fields = self._binding.with_schema_defaults(fields, self._declared)
+        for path in self._paths:
+            fields = _with_declared(rule, root, fields, path.split("."))
+        return self._change.apply(fields, id, inserting)
+
+
+def _with_declared(parent: FieldRule, place: Place, value: Any, names: Sequence[str]) -> Any:
+    """Like `_with_default`, for a document that cannot be read yet, because it is incomplete."""
+    if not names or type(value) is not dict or (rule := parent.fields.get(names[0])) is None:
+        return value
+    name, inner = place.child(names[0])
+    if name not in value:
+        default = rule.default
+        if default is COMPUTED:
+            fields = declared_fields(parent.kind)
+            factory = next(each.factory for each in fields if place.child(each.name)[0] == name)
+            try:
+                default = factory()
+            except TypeError as error:
+                raise SchemaError(
+                    f"the default of {name!r} depends on other fields, so an upsert cannot start "
+                    "from it",
+                    remedy="Insert the document first",
+                ) from error
+        if default is None:
+            return value
+        value = value | {name: {} if default is MISSING else inner.encode(default)}
+    return value | {name: _with_declared(rule, inner, value[name], names[1:])}
 
 
 def fill_defaults(collection: Collection, complete: Complete, size: int) -> int:

@@ -28,7 +28,7 @@ from velocity.py.api.checks.sampling import Check, sampler_of
 from velocity.py.api.collection import Collection, Filter, Level, Objects
 from velocity.py.api.methods import DefinitionChanges, Timeout
 from velocity.py.api.typed import defaults, origins
-from velocity.py.api.typed.assignments import Assignments
+from velocity.py.api.typed.assignments import check_assignments
 from velocity.py.api.typed.harmless import harmless_test
 from velocity.py.api.typed.legacy import LegacyScope
 from velocity.py.api.typed.pipelines import selecting_id, stored_projection
@@ -50,7 +50,7 @@ from velocity.py.api.writes.revisions import check_request_alone
 from velocity.py.api.writes.swap import checked_swap
 from velocity.py.language.arguments import SortOrder
 from velocity.py.language.id_field import ID
-from velocity.py.language.updates import read_update
+from velocity.py.language.updates import Change, read_update
 from velocity.py.language.upsert import new_document
 from velocity.py.records.results import CASRequest
 from velocity.py.schema.binding import Binding
@@ -80,7 +80,6 @@ class TypedDocuments[T](PymongoRemedies):
         self._collection, self._name, self._binding = collection, name, binding
         self._declared = declared
         self._read_stored: ReadStored = collection.get  # the document that a write replaces
-        self._assignments = Assignments(binding, declared)
         self._scope = kind(binding.root, binding.form, binding, source=(name, binding))
         self._translations = translations_of(binding, kind)
         self._plain_sort: SortOrder = None  # the last that needed no translation and no check
@@ -136,9 +135,9 @@ class TypedDocuments[T](PymongoRemedies):
                     self._read_definition()
         return declared
 
-    def _validator(self, given: Any) -> Validate:
-        """Return the validation of the results of an update, as the application has given it."""
-        return partial(validate_result, self._binding, self._name, self._declared, given)
+    def _validator(self, revalidates: bool = False) -> Validate:
+        """Return the validation of the results of an update."""
+        return partial(validate_result, self._binding, self._name, self._declared, revalidates)
 
     def _start(self, starts: list[str]) -> Start:
         """Return the step that gives a document its defaults at these paths."""
@@ -202,9 +201,12 @@ class TypedDocuments[T](PymongoRemedies):
         id = self._binding.own_id(value) or self._binding.new_id()
         return id, self._binding.fields(self._name, id, value, self._current(), new=True)
 
-    def _completed(self, new: Document) -> Any:
-        """Return the fields for an upsert to insert, with the schema's and the type's defaults."""
-        return self._binding.completed(self._name, new.id, new.fields, self._current())
+    def _new_document(self, filter: Any, starts: list[str], change: Change) -> Document:
+        """Return the document that an upsert inserts, with the schema's and the type's defaults."""
+        binding, declared = self._binding, self._current()
+        change = defaults.Inserting(change, binding, declared, starts)
+        new = new_document(filter, change, binding.new_id)
+        return Document(new.id, binding.completed(self._name, new.id, new.fields, declared))
 
     def _projection(self, fields: Any) -> tuple[Any, Callable[[Document], T]]:
         """Return the stored form of `fields`, and the conversion of the results."""
@@ -253,7 +255,7 @@ class TypedDocuments[T](PymongoRemedies):
         if checks:
             self._review(checks)
         if update is not given:  # otherwise it has only scalars of the declared types
-            self._assignments.check(given, exclude_unset)
+            check_assignments(self._name, self._binding.root, given, exclude_unset)
         return update, array_filters, starts
 
     @overload
@@ -357,10 +359,11 @@ class TypedDocuments[T](PymongoRemedies):
         were set in it. With `exclude_unset=False`, it also writes its defaults, except None in
         another class than the collection's. Operators start from the value that a read returns.
 
-        An upsert inserts a document with all defaults.
+        An upsert inserts a document with all defaults, from which its operators start.
 
         Raises:
-            SchemaError: The document would not be valid for the type. Nothing was changed.
+            SchemaError: The document would not be valid for the type, get an undeclared field, or
+                not read back as it was given. Nothing was changed.
         """
         key = self._binding.key(id)
         update, filters, starts = self._update(fields, key, exclude_unset, array_filters)
@@ -370,7 +373,7 @@ class TypedDocuments[T](PymongoRemedies):
         check_update(update, key)
         write: Callable[..., int] = self._method("update")
         if starts or not is_harmless:
-            validate = as_given if is_harmless else self._validator(fields)
+            validate = as_given if is_harmless else self._validator()
             write = partial(self._update_validated, validate, self._start(starts))
 
         def run() -> int:
@@ -379,7 +382,7 @@ class TypedDocuments[T](PymongoRemedies):
                     with suppress(*[NotFoundError] if upsert else []):
                         return write(key, update, **given({"array_filters": filters, **options}))
                     change = read_update(update, None, filters)
-                    new = self._completed(new_document({ID: key}, change))
+                    new = self._new_document({ID: key}, starts, change).fields
                     with suppress(DuplicateKeyError):
                         return int(self._method("insert")(key, new, **given(options)))
 
@@ -439,7 +442,7 @@ class TypedDocuments[T](PymongoRemedies):
         if is_patch and not self._is_harmless(fields):
             terms = CASRequest(key, old, fields, expected_version, False, ttl, expected_revision)
             level = given({"consistency": consistency})
-            swap = partial(self._swap_validated, self._validator(value), terms, **level)
+            swap = partial(self._swap_validated, self._validator(), terms, **level)
             return self._steps(lambda: TypedCASResult(swap(), read))
         return self._call(
             "compare_and_swap",
@@ -459,7 +462,7 @@ class TypedDocuments[T](PymongoRemedies):
         if not isinstance(patch, Mapping) and not origins.has_entire_fields(patch):
             origins.check_overwrite(self._collection, self._binding, key, patch)
         fields = stored_fields(self._scope, patch, key)
-        self._assignments.check(patch)
+        check_assignments(self._name, self._binding.root, patch, True)
         return fields
 
     def scan(

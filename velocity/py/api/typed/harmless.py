@@ -1,6 +1,6 @@
 """Proves field by field that an update stores what the validation of its results would store."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import MISSING
 from datetime import UTC, datetime
 from decimal import Decimal
@@ -8,8 +8,11 @@ from functools import lru_cache, partial
 from typing import Any
 
 from velocity._core.instances import ByShape
+from velocity.py.language.arguments import has_operators
 from velocity.py.schema.field_rules import FieldRule
+from velocity.py.schema.losses import reads_unwanted, unwanted
 from velocity.py.schema.places import Place
+from velocity.py.schema.stored import codec_of, is_pydantic
 
 
 @lru_cache(maxsize=512)
@@ -29,7 +32,24 @@ def harmless_test(root: FieldRule, place: Place) -> Callable[[Any], bool]:
                 return None
         return lambda update: True
 
-    return partial(ByShape(by_classes).convert, partial(_is_harmless, root, place))
+    test = partial(ByShape(by_classes).convert, partial(_is_harmless, root, place))
+    if not reads_unwanted(place):
+        return test
+    return lambda update: test(update) and not any(any(unwanted(place, e)) for e in _parts(update))
+
+
+def _parts(update: Any) -> Iterator[Any]:
+    """Yield each value of an update as a document that has only this value."""
+    if not has_operators(update):
+        yield update
+        return
+    for operator, changes in update.items():
+        for path, value in changes.items() if type(changes) is dict else ():
+            if operator in ("$push", "$addToSet"):
+                value = value.get("$each", [value]) if type(value) is dict else [value]
+            for name in reversed(str(path).split(".")):
+                value = {name: value}
+            yield value
 
 
 def _is_harmless(root: FieldRule, place: Place, update: Any) -> bool:
@@ -43,7 +63,7 @@ def _is_harmless(root: FieldRule, place: Place, update: Any) -> bool:
             if not fields[name].keeps(value, place, name):
                 return False
         elif type(value) is not dict or not str(name).startswith("$"):
-            if not _ignores_extras(root):
+            if not _allows_extras(root):
                 return False
         elif name != "$setOnInsert":  # an upsert validates its document
             for path, operand in value.items():
@@ -54,10 +74,11 @@ def _is_harmless(root: FieldRule, place: Place, update: Any) -> bool:
     return True
 
 
-def _ignores_extras(rule: FieldRule) -> bool:
+def _allows_extras(rule: FieldRule) -> bool:
     if rule.kind is Any:
         return rule.is_plain and not rule.is_union
-    return not rule.forbids_extras and any(each.read for each in rule.fields.values())
+    is_open = is_pydantic(rule.kind) and codec_of(rule.kind).extra == "allow"
+    return is_open and any(each.read for each in rule.fields.values())
 
 
 @lru_cache(maxsize=4096)
@@ -73,7 +94,7 @@ def _target(root: FieldRule, path: str) -> FieldRule | bool:
         if _may_be_incomplete(parent):
             return False
         if rule is None:
-            return _ignores_extras(parent)
+            return _allows_extras(parent)
         last = rule
     return last
 

@@ -39,7 +39,7 @@ MODELS_MAX = 16  # whose state a sampler keeps
 
 _TIME = re.compile(r"(?:\d{4}-\d\d-\d\d([T ]))?\d\d:\d\d[:.\d]*( ?(?:Z|[+-][:\d]+))?")
 _TIME_CLASSES = "datetime time AwareDatetime NaiveDatetime PastDatetime FutureDatetime".split()
-_AWARE = "aware"  # the form of a time that is not a string
+_DATETIME = "datetime"  # the form of a time that is not a string
 _COMPARISONS = frozenset("$eq $ne $gt $gte $lt $lte $in $nin $all $not $elemMatch".split())
 _EMPTY: tuple[Any, ...] = ([], (), set(), {})
 # The uses that depend on a field's value, and the defaults that they treat like a missing one.
@@ -129,7 +129,7 @@ class QueryChecks:
             kind_of_values = (last := rules[-1]) and (last.item or last).kind
             if getattr(kind_of_values, "__name__", None) in _TIME_CLASSES and kind != READ:
                 forms = {*map(_time_form, _operands(condition))} - {None}
-                is_final &= kind == SORTED or forms == {_AWARE}
+                is_final &= kind == SORTED or forms == {_DATETIME}
                 operands = [None] if kind == SORTED else forms
                 checks += [(_other_form, path, each) for each in operands]
         if not (checks := self._open(checks)) and is_final and len(self.settled[kind]) < CHECKS_MAX:
@@ -187,10 +187,10 @@ def _operands(condition: Any) -> Iterator[Any]:
 
 
 def _time_form(value: Any) -> Any:
-    """Return the separator and the offset of a time's string, _AWARE, or None for other values."""
+    """Return the separator and offset of a time's string, _DATETIME, or None for other values."""
     if isinstance(value, str):
         return (match := _TIME.fullmatch(value)) and match.groups()
-    return _AWARE if isinstance(value, datetime) and value.tzinfo else None
+    return _DATETIME if isinstance(value, datetime) else None
 
 
 def _stale_field(path: str) -> QueryError:
@@ -231,7 +231,7 @@ def _naive_times(collection: Collection, path: str) -> Finding:
 def _other_form(collection: Collection, path: str, form: Any) -> Finding:
     """Without the form of an operand, the stored times are compared with each other."""
     if not (values := sampled_values(collection, path)):
-        return None if form == _AWARE else INCONCLUSIVE
+        return None if form == _DATETIME else INCONCLUSIVE
     found = {own: each for each in values if (own := _time_form(each))}
     found.pop(form or next(iter(found), None), None)
     if not found:

@@ -1,7 +1,7 @@
 """The writes of a `ValidatedUpdate`. Each requires that its documents have not changed since.
 
-Through a server, an eventual collection has no such conditions. There, the ordinary call follows
-the validation, provided that it stores the same values.
+Through a server, an eventual collection has no such conditions. There, only a harmless update runs,
+as the ordinary call, provided that its documents have the defaults that it starts from.
 """
 
 from velocity._core.engine import CASResult
@@ -27,7 +27,7 @@ def update_one(
     except ConsistencyError:
         if collection.consistency is not Consistency.EVENTUAL:
             raise
-    _require_uncorrected(collection, update)
+    _require_ordinary(collection, update)
     changes, _, filters = update.given
     return collection.update(id, changes, ttl=ttl, array_filters=filters)
 
@@ -50,7 +50,7 @@ def update_matches(
     matches = collection.find(filter, limit=limit).documents
     for document in checked(matches):
         update.write_of(document)
-    _require_uncorrected(collection, update)
+    _require_ordinary(collection, update)
     if limit is not None:  # it could select other matches
         filter = restricted(filter, [each.id for each in matches])
     changes, _, filters = update.given
@@ -69,11 +69,11 @@ def swap(collection: Collection, request: CASRequest, validate: Validate) -> CAS
                 return swap_result(True, written)
 
 
-def _require_uncorrected(collection: Collection, update: ValidatedUpdate) -> None:
-    if update.has_corrected:
+def _require_ordinary(collection: Collection, update: ValidatedUpdate) -> None:
+    if not update.is_ordinary:
         raise ConsistencyError(
             f"cannot update {collection.name!r}: the collection is eventual, so a client cannot "
-            "store the values that defaults, validators and computed fields add to an update",
+            "validate the result of an update, or add defaults and computed fields to it",
             effect=NOTHING_CHANGED,
             remedy="Write the entire instance with put",
         )

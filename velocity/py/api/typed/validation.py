@@ -18,7 +18,8 @@ from velocity.py.api.writes.filtered_writes import APPLICATION_LEASE, CompiledUp
 from velocity.py.language.updates import Change
 from velocity.py.schema.binding import Binding
 from velocity.py.schema.field_rules import rule_of
-from velocity.py.schema.validated import Declarations, ValidatedWrite
+from velocity.py.schema.losses import LossError
+from velocity.py.schema.validated import Declarations, ValidatedWrite, require_wanted
 from velocity.py.values.equality import values_equal
 
 # Gets a document and its fields after an update, and returns the fields to store.
@@ -26,28 +27,26 @@ Validate = Callable[[Document, Mapping[str, Any]], Mapping[str, Any]]
 Start = Callable[[Document], Document]  # adds the defaults that an update starts from
 Create = Callable[[Change], Document]  # builds the document that an upsert inserts
 
-REVALIDATION = object()  # the update that stores the validated values of all fields
-
 
 def validate_result(
     binding: Binding[Any],
     collection: str,
     declared: Declarations,
-    update: Any,
+    revalidates: bool,
     old: Document,
     fields: Mapping[str, Any],
 ) -> Mapping[str, Any]:
-    """A `Validate`, which raises SchemaError if the new fields are unreadable.
+    """A `Validate`, which raises SchemaError if the new fields are unreadable or lose a value.
 
-    `update` is as the application has given it, or REVALIDATION.
+    With `revalidates`, it stores the validated values of all fields.
     """
+    before = old.to_dict()
     try:
+        require_wanted(binding, fields, before)
         write = ValidatedWrite(binding, declared, old.id, dict(fields), old.version + 1)
-        value = update.get("$set") if type(update) is dict else update
-        before = None if update is REVALIDATION else old.to_dict()
-        return cast("Mapping[str, Any]", write.of_update(before, binding.is_instance(value)))
+        return cast("Mapping[str, Any]", write.of_update(None if revalidates else before))
     except INVALID as cause:
-        if _is_repair(binding, old, fields):
+        if not isinstance(cause, LossError) and _is_repair(binding, old, fields):
             return fields
         error = binding._invalid(collection, old.id, cause)
         problem = f"after this update, {error.problem}"
@@ -90,6 +89,11 @@ class ValidatedUpdate(CompiledUpdate):
         super().__init__(*arguments)
         self._validate, self._start, self._create = validate, start, create
         self.has_corrected = False
+
+    @property
+    def is_ordinary(self) -> bool:
+        """Whether the ordinary update is as good, whatever other writers do in between."""
+        return self._validate is as_given and not self.has_corrected
 
     def new_document(self, filter: Filter) -> Document:
         assert self._create is not None
