@@ -245,6 +245,11 @@ def test_asyncio_reads_those_fields_in_a_thread(scratch):
             await payments.put_many({"a": {"fax": "555", "cents": 2}})
             async with db.transaction() as tx:
                 await payments.in_transaction(tx).put("a", {"fax": "555", "cents": 3})
+            for write in payments.put, payments.update:
+                with pytest.raises(SchemaError, match="does not declare the field 'fax'"):
+                    await write("a", {"fax": "556"})
+            with pytest.raises(SchemaError, match="does not declare the field 'fax'"):
+                await payments.find_one_and_update({}, {"fax": "556"})
             return (await payments.untyped.get("a")).to_dict()
 
     assert run_async(main()) == {"fax": "555", "cents": 3}

@@ -10,7 +10,7 @@ import pytest
 from velocity import Schema
 from velocity.py.schema.native import native_paths
 from velocity.py.schema.places import Place
-from velocity.py.schema.stored import NON_NATIVE
+from velocity.py.schema.stored import NATIVE
 
 pydantic = pytest.importorskip("pydantic")
 
@@ -32,7 +32,7 @@ def test_paths_of_a_model():
         label: Decimal | str
         shown: Annotated[Decimal, pydantic.PlainSerializer(str)]
 
-    assert native_paths(Place([Order], NON_NATIVE)) == {
+    assert native_paths(Place([Order], NATIVE)) == {
         "dueOn": "date",
         "at": "naive_time|time",
         "took": "duration",

@@ -91,7 +91,7 @@ def _names_at(place: Place) -> tuple[set[str], set[str] | None]:
         for name, own in place.names.items()
         if own not in place.excluded and (name in serialized or not place.child(name)[1].has_models)
     }
-    if place.element is not place or not place.names or not place.find_undeclared(""):
+    if not place.names or not place.find_undeclared(""):
         return leaves, None
     return leaves, set(place.names).union(*(attributes_by_name(k) or () for k in place.classes))
 

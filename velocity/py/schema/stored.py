@@ -65,8 +65,6 @@ class Form(Encoder):
         default: The database's `default` function.
     """
 
-    native_types = True
-
     def __init__(self, default: Default | None) -> None:
         self.default = default
 
@@ -145,10 +143,10 @@ class Form(Encoder):
         return json if is_given else _json_form(dict.fromkeys(fields), INFER)
 
 
-NON_NATIVE = NATIVE = Form(None)
+NATIVE = Form(None)
 
 
-def form_of(default: Default | None, _: bool = True) -> Form:
+def form_of(default: Default | None) -> Form:
     """Return a form. The one without a `default` is shared, and with it its encoders."""
     return NATIVE if default is None else Form(default)
 

@@ -82,7 +82,7 @@ class ValidatedWrite:
     def of_document(self) -> Any:
         """Return the fields to store for the document that an upsert inserts."""
         require_wanted(self._binding, self._given, {})
-        require_stored(self._of_other_members(self._given), {})
+        require_stored(self._undeclared_in_unions(self._given), {})
         return self._stable(self._retaining(self._dumped(), self._given, adds_none=True), {})
 
     def of_update(self, old: Mapping[str, Any] | None) -> Any:
@@ -95,7 +95,7 @@ class ValidatedWrite:
         given, root = self._given, self._binding.root
         validated = self._dumped()
         if old is not None and not values_equal(validated, given):
-            require_stored(self._of_other_members(_changed(given, old)), old)
+            require_stored(self._undeclared_in_unions(_changed(given, old)), old)
             old_validated = None
             with suppress(*INVALID):  # the update repairs the document
                 before = ValidatedWrite(self._binding, self._declared, self._id, old, self._version)
@@ -162,12 +162,12 @@ class ValidatedWrite:
         found = self._differences(value, self._instance)
         return [each for each in found if each.cause is not Cause.VALIDATION]
 
-    def _of_other_members(self, fields: Any) -> Iterator[Difference]:
-        """Yield the fields that a union declares, but not the member that an object is read as."""
+    def _undeclared_in_unions(self, fields: Any) -> Iterator[Difference]:
+        """Yield the fields of the objects in unions that the member which reads them lacks."""
         for each in self._losses(fields):
             if each.cause is Cause.UNDECLARED and len(each.path) > 1:
                 parent = self._binding.root.at(".".join(map(str, each.path[:-1])))
-                if each.path[-1] in parent.names:
+                if len(set(parent.classes)) > 1:
                     yield each
 
     def _differences(self, value: Any, instance: Any) -> list[Difference]:

@@ -21,6 +21,7 @@ from velocity.py.schema.differences import (
     fields_for,
     value_at,
 )
+from velocity.py.schema.hints import class_of
 from velocity.py.schema.losses import LossError, is_excluded
 from velocity.py.schema.models import Reader, value_reader
 from velocity.py.schema.native import after_read
@@ -76,7 +77,7 @@ class _Assignments:
             yield from _read_back(_place_of(type(value), self._root.form), value, ())
 
     def _of_patch(self, patch: Any, exclude_unset: bool) -> Losses:
-        kind, model = type(patch), self._root.hints[0]
+        kind, model = type(patch), class_of(self._root.hints[0])
         was_set = getattr(patch, "model_fields_set", None) if exclude_unset else None
         own = _place_of(kind, self._root.form)
         for name, value in (fields_for(patch, model) or {}).items():
