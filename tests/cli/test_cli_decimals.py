@@ -92,15 +92,15 @@ def test_the_schema_decides_in_an_empty_collection(db, run):
     assert_same(db["items"]["a"].to_dict(), {"price": Decimal(LONG), "weight": 0.1})
 
 
-def test_numbers_stay_floats_without_native_types(db, run):
-    db.create_collection("plain").put("a", {"price": 5.1})
+def test_numbers_stay_floats_in_a_legacy_collection(db, run):
+    db._create_legacy("plain").put("a", {"price": 5.1})
     assert run('update -c plain --filter {"price":5.10} {"price":19.90}') == ("1\n", "")
     assert_same(db["plain"]["a"]["price"], 19.9)
 
 
 def test_a_float_that_replaces_a_decimal_string_warns(db, run):
-    """Without native types, typed collections store decimals as strings."""
-    db.create_collection("plain").put("a", {"price": "5.10", "name": "pen"})
+    """In a legacy collection, models have stored decimals as strings."""
+    db._create_legacy("plain").put("a", {"price": "5.10", "name": "pen"})
     assert run('update -c plain a {"name":19.90}').err == ""
     assert 'write "19.90"' in run('update -c plain a {"price":19.90}').err
 
@@ -130,7 +130,7 @@ def test_a_filter_matches_decimals(db, run, filter):
 
 
 def test_an_export_reads_a_number_as_each_collection_needs_it(db, run):
-    db.create_collection("plain").put("float", {"price": 5.1})
+    db._create_legacy("plain").put("float", {"price": 5.1})
     out, err = run('export --filter {"price":5.10}')
     assert '"id": "float"' in out and '"id": "a"' in out and err == ""
 

@@ -36,7 +36,8 @@ def arguments_of(example):
 @pytest.mark.parametrize("name", COMMANDS)
 def test_every_argument_has_help_with_its_default(name):
     for action in COMMANDS[name].arguments:
-        assert action.help and action.help != argparse.SUPPRESS, action.dest
+        is_retired = action.option_strings == ["--native-types"]
+        assert action.help and (action.help == argparse.SUPPRESS) == is_retired, action.dest
         assert "by default)" not in action.help, action.dest
         if action.nargs != 0 and action.default not in (None, argparse.SUPPRESS, [], ()):
             assert re.search(r"\(.*default.*\)$", action.help), action.dest

@@ -6,6 +6,7 @@ import sys
 
 import pytest
 
+import velocity
 from velocity.py.tools.cli import main
 from velocity.py.tools.cli.data import queries
 
@@ -22,7 +23,7 @@ def run(tmp_path, capsys):
         assert main([command, "-d", str(tmp_path / "data"), *arguments]) == code
         return capsys.readouterr()
 
-    run("put", "orders", "a", json.dumps(ORDER), "--native-types")
+    run("put", "orders", "a", json.dumps(ORDER))
     return run
 
 
@@ -76,19 +77,24 @@ def test_exact_numbers_and_names_of_types_do_not_warn(run):
     assert run("count", "orders", json.dumps(filter)) == ("1\n", "")
 
 
-def test_a_collection_without_native_types_keeps_wrappers_as_objects(run):
-    fields = {"net": ORDER["net"], "odd": {"$numberDecimal": []}, "at": {"$date": "soon"}}
-    assert run("put", "legacy", "a", json.dumps(fields)).err.count("ordinary field name") == 2
-    assert json.loads(run("get", "legacy", "a").out) == fields
-    found = run("find", "legacy", json.dumps({"net": {"$eq": ORDER["net"]}})).out
-    assert json.loads(found)["fields"] == fields
-
-
-def test_a_new_collection_requires_the_option(run):
-    assert "--native-types" in run("put", "other", "a", json.dumps(ORDER), code=2).err
-    assert run("collections").out == "orders\n"
-    run("put", "legacy", "a", "{}")
-    assert "migrate-types" in run("put", "legacy", "a", json.dumps(ORDER), code=2).err
-    run("update", "other", "a", json.dumps(ORDER), "--upsert", "--native-types")
+def test_a_legacy_collection_rejects_native_values(run, tmp_path):
+    lookalikes = {"net": {"$numberDecimal": "19.90"}, "at": {"$date": "soon"}}
+    with velocity.open(tmp_path / "data") as db:
+        db._create_legacy("old").put("a", lookalikes)
+    for arguments in ["put", "old", "a"], ["update", "old", "a"], ["count", "old"]:
+        assert "migrate_types" in run(*arguments, json.dumps(ORDER), code=2).err
+    run("put", "old", "b", run("get", "old", "a").out)
+    with velocity.open(tmp_path / "data") as db:
+        assert [each.fields for each in db["old"].scan()] == [lookalikes] * 2
     listed = map(json.loads, run("collections", "--json").out.splitlines())
-    assert [each["name"] for each in listed if each["native_types"]] == ["orders", "other"]
+    assert [each["name"] for each in listed if not each["native_types"]] == ["old"]
+
+
+def test_the_retired_option_is_accepted_and_not_offered(run, capsys):
+    run("put", "first", "a", json.dumps(ORDER), "--native-types")
+    run("update", "second", "a", json.dumps(ORDER), "--upsert", "--native-types")
+    assert run("get", "first", "a").out == run("get", "second", "a").out
+    pytest.importorskip("shtab")
+    for shell in "bash", "zsh", "fish":
+        assert main(["completion", shell]) == 0
+        assert "native-types" not in capsys.readouterr().out

@@ -67,7 +67,7 @@ def test_json_forms_of_special_values():
         ('{"$bytes": "?"}', r"invalid \$bytes value '\?'"),
         ('{"$bytes": 5}', r"\$bytes"),
         ('{"$time": "yesterday"}', r"invalid \$time value 'yesterday'"),
-        ('{"$time": "2024-02-29T12:00:00"}', r"\$time"),
+        ('{"$time": "2024-02-30T12:00:00"}', r"\$time"),
         ('{"$time": null}', r"\$time"),
         ('{"$float": "much"}', r"\$float"),
         ('{"$object": 5}', r"\$object"),

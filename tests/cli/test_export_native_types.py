@@ -4,7 +4,6 @@ import json
 import random
 from datetime import date, datetime, timedelta
 from decimal import Decimal
-from pathlib import Path
 
 import pytest
 
@@ -19,7 +18,7 @@ parquet = pytest.importorskip("pyarrow.parquet")
 
 ROW = {"net": Decimal("-19.90"), "day": date(2026, 3, 1), "at": datetime(2026, 3, 1, 9, 30)}
 LOOKALIKE = {"$numberDecimal": "1.0"}
-PLAIN = "-c", "c", "--id-field", "_id", "--native-types"
+PLAIN = "-c", "c", "--id-field", "_id"
 TYPES = {
     **dict.fromkeys(("csv", "tsv", "yaml"), ("--types", "net=decimal")),
     "bson": ("--types", "day=date,at=naive_time"),
@@ -38,8 +37,8 @@ def run(tmp_path, monkeypatch, capsys):
     return run
 
 
-def store(rows, native_types=True):
-    with velocity.open("source", native_types=native_types) as db:
+def store(rows):
+    with velocity.open("source") as db:
         db.create_collection("c").put_many({f"k{n:03}": row for n, row in enumerate(rows)})
 
 
@@ -85,21 +84,20 @@ def test_each_field_that_changes_is_named_in_a_warning(format, run):
 
 @pytest.mark.parametrize("name", ["c.jsonl", "c.msgpack"])
 @pytest.mark.parametrize("rows", [[], [{**ROW, "a": LOOKALIKE, "b": {"$bytes": ROW["net"]}}]])
-def test_records_carry_the_flag(name, rows, run):
+def test_records_return_exactly(name, rows, run):
     store(rows)
     run("export", "-d", "source", "-o", name)
     run("import", name, "-d", "copy")
     assert repr(copied()) == repr(rows)
-    with velocity.open("copy") as db, velocity.open("legacy") as legacy:
-        assert db["c"].native_types and not legacy.create_collection("c").native_types
-    assert main(["import", name, "-d", "legacy"]) != 0
+    with velocity.open("copy") as db:
+        assert db["c"].native_types
 
 
 def test_schema_defaults_index_filters_and_the_filter_have_native_types(run):
     schema = velocity.Schema("c").add_field(
         "net", velocity.FieldType.DECIMAL, default=Decimal("0.00")
     )
-    with velocity.open("source", native_types=True) as db:
+    with velocity.open("source") as db:
         items = db.create_collection("c", schema)
         items.create_index("net", where={"net": {"$gt": ROW["net"]}})
         items.put_many({"a": {}, "b": {"net": 5}})
@@ -110,14 +108,6 @@ def test_schema_defaults_index_filters_and_the_filter_have_native_types(run):
     with velocity.open("copy") as db:
         assert repr((db["c"].schema, db["c"].indexes[0].where)) == definition
         assert list(db["c"]) == ["a"]
-
-
-def test_number_decimal_is_a_field_name_in_legacy_records(run):
-    store([{"a": LOOKALIKE}], native_types=False)
-    run("export", "-d", "source", "-o", "c.jsonl")
-    assert json.loads(Path("c.jsonl").read_bytes())["fields"] == {"a": LOOKALIKE}
-    run("import", "c.jsonl", "-d", "copy")
-    assert copied() == [{"a": LOOKALIKE}]
 
 
 def test_other_programs_see_numbers_and_dates(run):

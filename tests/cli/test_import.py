@@ -6,6 +6,7 @@ import os
 import subprocess
 import sys
 from datetime import UTC, datetime
+from decimal import Decimal
 from pathlib import Path
 
 import pytest
@@ -134,7 +135,7 @@ def test_integer_ids_and_mongodb_extended_json(load, stored):
     assert books["3"]["raw"] == b"\x00\x01"
     assert books["4"] == {
         "_id": 4,
-        "price": 1.1,
+        "price": Decimal("1.10"),
         "ts": datetime(1970, 1, 1, 0, 0, 5, tzinfo=UTC),
         "u": None,
     }
@@ -148,7 +149,6 @@ def test_integer_ids_and_mongodb_extended_json(load, stored):
     ("value", "message"),
     [
         ('{"$numberDecimal": "1.2.3"}', "invalid $numberDecimal value '1.2.3'"),
-        ('{"$numberDecimal": "12345678901234567.891"}', "12345678901234567.891 has more digits"),
         (
             '{"$regularExpression": {"pattern": "a", "options": ""}}',
             "invalid $regularExpression value",
@@ -193,7 +193,7 @@ def test_expiry_round_trips_exactly(load, tmp_path):
     text = "".join(json.dumps(line) + "\n" for line in lines)
     assert load(text)[0] == 0
     assert main(["export", "-o", str(tmp_path / "copy")]) == 0
-    assert sorted((tmp_path / "copy").read_text().splitlines()) == sorted(text.splitlines())
+    assert sorted((tmp_path / "copy").read_text().splitlines()[1:]) == sorted(text.splitlines())
 
 
 def test_output_of_scan_and_get_can_be_imported(load, capsys):

@@ -1,7 +1,7 @@
 """The position of a cell in its column changes neither the result of an import nor its doubts."""
 
 import json
-from datetime import datetime
+from datetime import date, datetime
 from itertools import permutations
 
 import pytest
@@ -69,7 +69,7 @@ def test_a_date_format_that_fits_only_later_values_is_reported(name, tmp_path):
     table = "a,b\n" + "".join(f"{row['a']},{row['b']}\n" for row in rows)
     content = table if name == "a.csv" else json.dumps(rows)
     outcome = imported(tmp_path, content, "--date-format %d/%m/%y", name)
-    assert outcome.column("a") == ["2024-02-01"] * 3
+    assert outcome.column("a") == [date(2024, 2, 1)] * 3
     assert "fits '03/04/24' but not its first value" in outcome.messages
 
 

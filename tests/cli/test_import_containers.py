@@ -132,7 +132,7 @@ def test_xls_cells_keep_their_types_and_leading_zeros(load):
     book = xls(a=[list("abcdefgh"), ["Åse €", 0, 1.5, False, (501, "00000"), day, at]])
     book.get_sheet(0).row(1).set_cell_error(7, 0x2A)
     (row,), error = load("a.xls", saved(book))
-    expected = ["Åse €", 0, 1.5, False, "00501", "2026-03-01", "2026-03-01 09:30:00", "#N/A"]
+    expected = ["Åse €", 0, 1.5, False, "00501", day[0], at[0], "#N/A"]
     assert repr(list(row.values())) == repr(expected) and "as in H2" in error
 
 
@@ -142,7 +142,9 @@ def test_xls_sheets_merged_cells_and_dates_from_1904(load):
     book.get_sheet(2).write_merge(1, 2, 1, 1, "North")
     assert "('a', 'b')" in load("a.xls", saved(book), code=2)[1]
     rows, error = load("a.zip", zipped({"a.xls": saved(book)}), "--table", "b")
-    assert rows == [{"day": f"1904-01-0{n}", "area": "North"} for n in (2, 3)] and "B2:B3" in error
+    assert (
+        rows == [{"day": dt.date(1904, 1, n), "area": "North"} for n in (2, 3)] and "B2:B3" in error
+    )
 
 
 def test_other_files_that_programs_name_xls(load):

@@ -172,20 +172,23 @@ CELLS = {
         ["2024-02-29T12:00:00Z", "2024-02-29 12:00+01:00"],
         [dt.datetime(2024, 2, 29, 12, tzinfo=UTC), dt.datetime(2024, 2, 29, 11, tzinfo=UTC)],
     ),
-    "dates": (["2024-02-29", "2024-03-01"], ["2024-02-29", "2024-03-01"]),
-    "day first": (["13/02/2024", "1/2/2024"], ["2024-02-13", "2024-02-01"]),
+    "dates": (["2024-02-29", "2024-03-01"], [dt.date(2024, 2, 29), dt.date(2024, 3, 1)]),
+    "day first": (["13/02/2024", "1/2/2024"], [dt.date(2024, 2, 13), dt.date(2024, 2, 1)]),
     "month first": (
         ["02/13/2024 9:30 PM", "1/2/2024 12:05 AM"],
-        ["2024-02-13 21:30", "2024-01-02 00:05"],
+        [dt.datetime(2024, 2, 13, 21, 30), dt.datetime(2024, 1, 2, 0, 5)],
     ),
     "hours of one digit": (
         ["13/2/2024 9:30", "1/2/2024 10:05:07"],
-        ["2024-02-13 09:30", "2024-02-01 10:05:07"],
+        [dt.datetime(2024, 2, 13, 9, 30), dt.datetime(2024, 2, 1, 10, 5, 7)],
     ),
     "no such hour": (["13/2/2024 13:30 PM", "13/2/2024"], ["13/2/2024 13:30 PM", "13/2/2024"]),
     "both first": (["13/02/2024", "02/13/2024"], ["13/02/2024", "02/13/2024"]),
-    "dotted": (["01.02.2024", "03.04.2024 10:00"], ["2024-02-01", "2024-04-03 10:00"]),
-    "named": (["4 Mar 2024", '"March 5, 2024"'], ["2024-03-04", "2024-03-05"]),
+    "dotted": (
+        ["01.02.2024", "03.04.2024 10:00"],
+        [dt.datetime(2024, 2, 1), dt.datetime(2024, 4, 3, 10)],
+    ),
+    "named": (["4 Mar 2024", '"March 5, 2024"'], [dt.date(2024, 3, 4), dt.date(2024, 3, 5)]),
     "no such day": (["31/02/2024", "13/02/2024"], ["31/02/2024", "13/02/2024"]),
 }
 
@@ -218,7 +221,7 @@ AMBIGUOUS = {
         "id,on\n1,03/04/2024\n",
         "line 2: 03/04/2024 in column 'on' is ambiguous: it may start with the day or the month",
         ["--dates", "dmy"],
-        "2024-04-03",
+        dt.date(2024, 4, 3),
     ),
     "thousands": (
         "id;on\n1;1.234\n",
@@ -268,7 +271,6 @@ TYPED = [
     {"id": 1, "name": "Anna", "n": 1.5, "on": dt.date(2024, 2, 29), "tags": ["a"]},
     {"id": 2, "name": None, "n": 2.5, "on": None, "tags": []},
 ]
-PLAIN = [TYPED[0] | {"on": "2024-02-29"}, TYPED[1]]
 
 
 @pytest.mark.parametrize("format", ["parquet", "feather", "stream", "gzipped parquet"])
@@ -282,7 +284,7 @@ def test_columnar_files(format, rows):
     else:
         parquet.write_table(table, file)
     data = file.getvalue()
-    assert rows(gzip.compress(data) if "gzipped" in format else data) == PLAIN
+    assert rows(gzip.compress(data) if "gzipped" in format else data) == TYPED
 
 
 def parquet_of(**columns):
@@ -404,7 +406,7 @@ def workbook(*sheets):
 
 def test_workbooks(rows, load):
     table = [["Members"], [], ["id", "name", "on"], [1, "0150", dt.datetime(2024, 2, 29, 9, 30)]]
-    found = [{"id": 1, "name": "0150", "on": "2024-02-29 09:30:00"}]
+    found = [{"id": 1, "name": "0150", "on": table[-1][-1]}]
     message = (
         "skipped 1 row above the header ('Members'): row 3 is used as the header ('id', 'name', "
         "'on'). Use --header-row to change that"
@@ -568,18 +570,18 @@ def test_float_overflow_is_rejected(data, format, load, rows):
     assert rows(infinite, "--format", format)[0]["n"] in (float("inf"), float("-inf"))
 
 
-@pytest.mark.parametrize("value", [Decimal("0.1"), Decimal(7)])
-def test_decimals_that_fit(value, rows):
+@pytest.mark.parametrize("value", [Decimal("0.10"), Decimal(7), Decimal("12345678901234567.891")])
+def test_decimals_keep_their_digits(value, rows):
     file = io.BytesIO()
     parquet.write_table(pa.Table.from_pylist([{"id": "a", "n": value}]), file)
-    assert rows(file.getvalue()) == [{"id": "a", "n": float(value)}]
+    assert repr(rows(file.getvalue())) == repr([{"id": "a", "n": value}])
 
 
 def test_decimals_that_would_lose_digits_are_rejected(load):
-    file, value = io.BytesIO(), Decimal("12345678901234567.891")
+    file, value = io.BytesIO(), Decimal("1" * 35)
     parquet.write_table(pa.Table.from_pylist([{"id": "a", "n": value}]), file)
     code, _, err = load(file.getvalue(), "--id-field", "id")
-    assert code == 2 and "row 1: 12345678901234567.891 has more digits" in err
+    assert code == 2 and "row 1: " in err and "34" in err
 
 
 LINES = '{"id": 1}\n{"id": 2, "n": 1e999}\n{"id": 3, "n": }\n{\n{"id": 4}\n[5]\n{"id": 6}\n'
@@ -886,9 +888,9 @@ PEOPLE = (
     "id,name,age,joined\nx1,Ann Lee,34,2024-02-29\nx2,Bo Å,41,2023-11-05\nx3,Cy,29,2022-07-14\n"
 )
 PEOPLE_STORED = [
-    {"id": "x1", "name": "Ann Lee", "age": 34, "joined": "2024-02-29"},
-    {"id": "x2", "name": "Bo Å", "age": 41, "joined": "2023-11-05"},
-    {"id": "x3", "name": "Cy", "age": 29, "joined": "2022-07-14"},
+    {"id": "x1", "name": "Ann Lee", "age": 34, "joined": dt.date(2024, 2, 29)},
+    {"id": "x2", "name": "Bo Å", "age": 41, "joined": dt.date(2023, 11, 5)},
+    {"id": "x3", "name": "Cy", "age": 29, "joined": dt.date(2022, 7, 14)},
 ]
 KEEP = "Use --no-guess to keep it"
 AROUND = {  # extra rows around a table, and the note that import prints

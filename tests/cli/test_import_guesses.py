@@ -4,7 +4,7 @@ import functools
 import json
 import re
 import tarfile
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 
 import pytest
 
@@ -54,9 +54,19 @@ CONVERTED = {  # the cells, the delimiter, the values and the note
     "thousands": (["1,250", "30"], ",", [1250, 30], "'1,250' in line 2 .* thousands separators"),
     "both marks": (["1.250,5", "2,5"], ",", [1250.5, 2.5], "thousands separators"),
     "lists": (["1,2", "3,4"], ",", ["1,2", "3,4"], "may be a list or a code.*--decimal ','"),
-    "dates": (["13/02/2024"], ",", ["2024-02-13"], "order dmy because of '13/02/2024' in line 2"),
-    "dates with points": (["03.04.2024"], ",", ["2024-04-03"], "Use --dates mdy"),
-    "the month first": (["03.04.2024", "03.13.2024"], ",", ["2024-03-04", "2024-03-13"], "mdy"),
+    "dates": (
+        ["13/02/2024"],
+        ",",
+        [date(2024, 2, 13)],
+        "order dmy because of '13/02/2024' in line 2",
+    ),
+    "dates with points": (["03.04.2024"], ",", [date(2024, 4, 3)], "Use --dates mdy"),
+    "the month first": (
+        ["03.04.2024", "03.13.2024"],
+        ",",
+        [date(2024, 3, 4), date(2024, 3, 13)],
+        "mdy",
+    ),
 }
 
 
@@ -94,7 +104,7 @@ AMBIGUOUS = {  # the file, a part of the error, the options that settle it, and 
     "coordinates": ("a;b\n59.913;1,5\n60;2,8\n", "--decimal", "--types a=int", {"a": 59913, "b": 1.5}),
     "weights": ("a;b\n1.250;1.234,5\n", "--decimal", "--decimal ,", {"a": 1250, "b": 1234.5}),
     "two orders": (
-        "a,b\n03.04.2024,03.25.2024\n", "--dates", "--dates mdy", {"a": "2024-03-04", "b": "2024-03-25"},
+        "a,b\n03.04.2024,03.25.2024\n", "--dates", "--dates mdy", {"a": date(2024, 3, 4), "b": date(2024, 3, 25)},
     ),
     "unnamed columns": (
         "name,,\nAnn,Oslo,blue\nBob,Rome,5\nCy,Bern,7\n", "--header-row 1",
@@ -279,7 +289,7 @@ def test_other_quotes(load):
 
 TEXTS = {"s": "1.10", "i": "007", "f": "+2", "b": "yes", "d": "03.04.2024", "t": "2024-01-01T00:00Z", "j": "[1]", "n": "-"}  # fmt: skip
 TYPED = {
-    "s": "1.10", "i": 7, "f": 2.0, "b": True, "d": "2024-03-04",
+    "s": "1.10", "i": 7, "f": 2.0, "b": True, "d": date(2024, 3, 4),
     "t": datetime(2024, 1, 1, tzinfo=UTC), "j": [1], "n": None,
 }  # fmt: skip
 

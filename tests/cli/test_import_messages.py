@@ -41,13 +41,6 @@ def test_an_option_is_spelled_for_its_caller(content, flag, keyword, tmp_path):
     assert flag in imported(tmp_path, content).messages
 
 
-def test_native_types_are_an_argument_of_the_collection(tmp_path):
-    content = "k,n\na,1.5\n"
-    report = in_python(tmp_path, content, id_field="k", types={"n": "decimal"})
-    assert "with create_collection(...)" in report
-    assert "with --native-types" in imported(tmp_path, content, "--types n=decimal").messages
-
-
 @pytest.mark.parametrize("text", ["run --clean now", "x --types a=int", "it's --skip 3.", "a=b {}"])
 def test_the_text_of_a_file_is_never_rewritten(text, tmp_path):
     as_cell, as_name = f"k,n\na,1\nb,2\nc,{text}\n", f"k,{text}\na,(1)\nb,2\n"

@@ -14,8 +14,6 @@ import pytest
 import velocity
 from support.importing import imported, run
 
-NATIVE = "--native-types"
-
 
 @pytest.fixture
 def load(tmp_path):
@@ -64,7 +62,7 @@ def workbook(**sheets):
     ],
 )
 def test_amounts(cells, digits, column):
-    values = column(cells, f"{NATIVE} --types v=decimal").column("v")
+    values = column(cells, "--types v=decimal").column("v")
     assert repr(values) == repr([Decimal(each) for each in digits.split()])
 
 
@@ -83,7 +81,7 @@ def test_amounts(cells, digits, column):
     ],
 )
 def test_a_doubtful_amount_stores_nothing(cells, problem, column):
-    outcome = column(cells, f"{NATIVE} --types v=decimal")
+    outcome = column(cells, "--types v=decimal")
     assert (outcome.code, outcome.documents) == (2, None) and problem in outcome.messages
 
 
@@ -101,33 +99,30 @@ def test_an_amount_with_a_currency_is_never_misread(column):
             (sign if n < 0 else "{}").format(form.format(f"{abs(n):,f}".translate(marks)))
             for n in numbers
         ]
-        outcome = column(cells, f"{NATIVE} --types v=decimal")
+        outcome = column(cells, "--types v=decimal")
         assert "ambiguous" in outcome.messages or outcome.column("v") == numbers, cells
         accepted += not outcome.code
     assert accepted > 100
 
 
 @pytest.mark.parametrize(
-    "cells, options, last",
+    "cells, last",
     [
-        (["$800.00", "$1,200.50"], "", 1200.5),
-        (["$800.00", "$1,200.50"], NATIVE, Decimal("1200.50")),
-        (["+12,50", "+1,25"], NATIVE, Decimal("1.25")),
-        (["NA", "-", "NA", "7"], "", 7),
-        (["2/8/15", "2/24/15"], NATIVE, date(2015, 2, 24)),
-        (["2019.04.17."], NATIVE, date(2019, 4, 17)),
-        (["2026年3月4日"], NATIVE, date(2026, 3, 4)),
-        (["23-Jan-15"], "", "2015-01-23"),
-        (["13.02.26 1:05 PM"], NATIVE, datetime(2026, 2, 13, 13, 5)),
-        (["2026-02-25 12:34:56 +0100"], "", datetime(2026, 2, 25, 11, 34, 56, tzinfo=UTC)),
-        (["2026-02-25 12:34 UTC"], "", datetime(2026, 2, 25, 12, 34, tzinfo=UTC)),
+        (["$800.00", "$1,200.50"], Decimal("1200.50")),
+        (["+12,50", "+1,25"], Decimal("1.25")),
+        (["NA", "-", "NA", "7"], 7),
+        (["2/8/15", "2/24/15"], date(2015, 2, 24)),
+        (["2019.04.17."], date(2019, 4, 17)),
+        (["2026年3月4日"], date(2026, 3, 4)),
+        (["23-Jan-15"], date(2015, 1, 23)),
+        (["13.02.26 1:05 PM"], datetime(2026, 2, 13, 13, 5)),
     ],
 )
-def test_the_reported_option_converts_a_column(cells, options, last, column):
-    outcome = column(cells, options)
+def test_the_reported_option_converts_a_column(cells, last, column):
+    outcome = column(cells)
     assert outcome.column("v") == cells
     advice = re.search("column 'v' looks like .* use (.*)", outcome.messages)[1]
-    outcome = column(cells, f"{options} {advice.replace(' and ', ' ')}")
+    outcome = column(cells, advice.replace(" and ", " "))
     assert outcome.column("v")[-1] == last and type(outcome.column("v")[-1]) is type(last)
     assert "looks like" not in outcome.messages
 
@@ -136,33 +131,31 @@ def test_the_reported_option_converts_a_column(cells, options, last, column):
     "cell", ["0150", "+47 912 345 678", "192.168.100.200", "INV 1001", "555-12-3456"]
 )
 def test_codes_are_not_reported(cell, column):
-    assert "looks like" not in column([cell], NATIVE).messages
+    assert "looks like" not in column([cell]).messages
 
 
-def test_dates_are_inferred_only_with_native_types(load):
+@pytest.mark.parametrize("cell", ["2026-02-25 13:34 +0100", "2026-02-25 12:34 UTC"])
+def test_a_time_with_its_zone_after_a_space(cell, load):
+    expected = [datetime(2026, 2, 25, 12, 34, tzinfo=UTC)]
+    assert load(f"n,v\n1,{cell}\n").column("v") == expected
+    text = json.dumps({"v": cell})
+    assert "--types v=datetime" in load(text, "", "a.json").messages
+    assert load(text, "--types v=datetime", "a.json").column("v") == expected
+
+
+def test_dates_are_inferred(load):
     text = "on,at,local\n2026-03-31,2026-03-01T09:30,31/03/2026 9:05\n"
-    assert load(text, NATIVE).rows == [
+    assert load(text).rows == [
         {
             "on": date(2026, 3, 31),
             "at": datetime(2026, 3, 1, 9, 30),
             "local": datetime(2026, 3, 31, 9, 5),
         }
     ]
-    legacy = load(text)
-    assert legacy.rows == [
-        {"on": "2026-03-31", "at": "2026-03-01T09:30", "local": "2026-03-31 09:05"}
-    ]
-    assert "'on', 'at', 'local' are stored as strings. For date values, use" in legacy.messages
 
 
-def test_decimals_require_native_types(column):
-    outcome = column(["$19.90"], "--types v=decimal")
-    assert outcome.column("v") == [19.9] and NATIVE in outcome.messages
-
-
-@pytest.mark.parametrize("native", ["", NATIVE])
-def test_time_zones(native, column):
-    options = f"{native} --timezone Europe/Oslo"
+def test_time_zones(column):
+    options = "--timezone Europe/Oslo"
     outcome = column(["2026-01-01 12:00", "2026-10-25 02:30"], options)
     assert outcome.column("v") == [
         datetime(2026, 1, 1, 11, tzinfo=UTC),
@@ -189,7 +182,7 @@ def test_time_zones(native, column):
     ],
 )
 def test_options_that_do_not_fit(cells, options, problem, column):
-    outcome = column(cells, f"{NATIVE} {options}")
+    outcome = column(cells, options)
     assert (outcome.code, outcome.documents) == (2, None) and problem in outcome.messages
 
 
@@ -198,7 +191,7 @@ def test_options_that_do_not_fit(cells, options, problem, column):
 def test_types_apply_to_numbers_as_they_are_written(name, type, kind, load):
     pytest.importorskip("ruamel.yaml")
     text = '[{"v": 3.10, "w": {"v": 1.5}}, {"v": 0.12345678901234567890123, "w": null}]'
-    outcome = load(text, f"{NATIVE} --types v={type}", name)
+    outcome = load(text, f"--types v={type}", name)
     assert repr(outcome.column("v")) == repr([kind("3.10"), kind("0.12345678901234567890123")])
     assert (outcome.column("w"), outcome.messages) == ([{"v": 1.5}, None], "")
 
@@ -217,7 +210,7 @@ def test_renaming(load):
 
 
 def test_compound_ids(load):
-    options = f"{NATIVE} --id-field a --id-field b"
+    options = "--id-field a --id-field b"
     assert list(load("a,b\n1,1\n1,2\n2,1\n", options).documents) == ["1:1", "1:2", "2:1"]
     assert len(load("a,b\nx:y,z\nx,y:z\nx\\,y:z\n", options).documents) == 3
     assert load("a,b\nx,2026-03-01\n", options).documents == {
@@ -280,7 +273,6 @@ def test_the_seed_of_one_sheet_is_not_used_for_another(tmp_path, monkeypatch):
     assert run(*command, "Feb")[0] == run(*command, "Jan")[0] == 0
     with velocity.open(tmp_path / "db") as db:
         assert sorted(each["n"] for each in db["c"].scan()) == [1, 2]
-    assert "migrate_types" in run(*command, "Jan", NATIVE)[1]
 
 
 @pytest.fixture
@@ -305,12 +297,12 @@ def load_all(tmp_path):
 def test_a_total_with_a_currency_is_skipped(name, cells, load):
     rows = [("k", "n", "v"), *zip(("a", "b", "Total"), ("1", "2", ""), cells)]
     content = "\n".join(map(";".join, rows)) if name == "file.csv" else workbook(a=rows)
-    outcome = load(content, f"{NATIVE} --types v=decimal", name)
+    outcome = load(content, "--types v=decimal", name)
     assert sum(outcome.column("v")) == Decimal("1802.50") and "row of totals" in outcome.messages
 
 
 def test_three_decimals_are_not_assumed_silently(load):
-    options = f"{NATIVE} --types v=decimal"
+    options = "--types v=decimal"
     for content, name in [
         ("k,v\na,1.800\nb,25\n", "file.csv"),
         ('k,v\n"12,50 €",1.800\n', "file.csv"),
@@ -335,7 +327,7 @@ def test_three_decimals_are_not_assumed_silently(load):
 )
 def test_files_that_contradict_each_other(cells, options, problem, load_all):
     texts = [f'n,v\n1,"{cell}"\n' for cell in cells]
-    code, messages, rows = load_all(texts, f"{NATIVE} --auto-id {options}")
+    code, messages, rows = load_all(texts, f"--auto-id {options}")
     assert (code, rows) == (2, []) and problem in messages
 
 
@@ -357,26 +349,16 @@ def test_an_id_must_not_repeat_in_a_later_file(load_all):
     assert (code, rows) == (2, []) and "line 3: an earlier line has the same id 'a'" in messages
 
 
-def test_a_native_export_is_not_skipped_into_a_legacy_collection(load_all):
-    load_all(['{"id": "a", "fields": {}}'], "")
-    text = (
-        '{"collection": "c", "native_types": true}\n'
-        '{"id": "a", "fields": {"v": {"$numberDecimal": "1.50"}}}'
-    )
-    code, messages, rows = load_all([text], "--on-error skip")
-    assert (code, rows) == (2, [{}]) and "migrate_types" in messages
-
-
 def test_a_sheet_with_rounding_errors_and_dates_as_text(load):
     book = workbook(a=[["v", "on"], [4.35 * 100, date(2026, 1, 3)], [0.1, "13/2/2026"]])
-    options = f"{NATIVE} --types v=decimal --date-format %-d/%-m/%Y"
+    options = "--types v=decimal --date-format %-d/%-m/%Y"
     assert load(book, options, "file.xlsx").rows == [
         {"v": 435, "on": date(2026, 1, 3)},
         {"v": Decimal("0.1"), "on": date(2026, 2, 13)},
     ]
 
 
-@pytest.mark.parametrize("cell, value", [("1,50", 1.5), ("13.02.2026", "2026-02-13")])
+@pytest.mark.parametrize("cell, value", [("1,50", 1.5), ("13.02.2026", date(2026, 2, 13))])
 def test_the_reported_options_convert_the_text_of_a_sheet(cell, value, load):
     book = workbook(a=[["n", "v"], [1, cell]])
     advice = re.search("To convert them, use (.*)", load(book, "", "file.xlsx").messages)[1]

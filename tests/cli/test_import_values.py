@@ -54,9 +54,8 @@ def parquet_of(table, **options):
 def test_int96_dates_far_from_today(load):
     times = [dt.datetime(1, 1, 1), dt.datetime(9999, 12, 31, 0, 0, 0, 1)]
     table = {"at": times, "in": [{"all": [each]} for each in times]}
-    texts = ["0001-01-01 00:00:00", "9999-12-31 00:00:00.000001"]
     data = parquet_of(table, use_deprecated_int96_timestamps=True)
-    assert load("a.parquet", data) == ([{"at": t, "in": {"all": [t]}} for t in texts], "")
+    assert load("a.parquet", data) == ([{"at": t, "in": {"all": [t]}} for t in times], "")
 
 
 @pytest.mark.parametrize("int96", [False, True])
@@ -64,7 +63,7 @@ def test_nested_nanoseconds_are_reported(int96, load):
     kind = pa.struct({"all": pa.list_(pa.timestamp("ns"))})
     table = {"in": pa.array([{"all": [1001]}], kind), "whole": pa.array([{"all": [1000]}], kind)}
     found, notes = load("a.parquet", parquet_of(table, use_deprecated_int96_timestamps=int96))
-    assert found == [dict.fromkeys(table, {"all": ["1970-01-01 00:00:00.000001"]})]
+    assert found == [dict.fromkeys(table, {"all": [dt.datetime(1970, 1, 1, microsecond=1)]})]
     assert "column 'in.all" in notes and "nanoseconds" in notes and "whole" not in notes
 
 
@@ -105,8 +104,8 @@ def test_duckdb_types(load, tmp_path):
             "INTERVAL '14 months 2 days 1.5 seconds' term, '[1]'::JSON j, 19.90::DECIMAL(9, 2) d"
         ).write_parquet(str(tmp_path / "a.parquet"))
     found, notes = load("a.parquet", None)
-    took = {"s": "y", "i": [5400]}
-    assert found == [{"m": {"k": "x"}, "took": took, "term": "P14M2DT1.5S", "j": "[1]", "d": 19.9}]
+    took, d = {"s": "y", "i": [5400]}, Decimal("19.90")
+    assert found == [{"m": {"k": "x"}, "took": took, "term": "P14M2DT1.5S", "j": "[1]", "d": d}]
     assert "column 'term': intervals with months" in notes and "took" not in notes
 
 
@@ -137,9 +136,9 @@ def test_unsigned_integers_are_exact_or_rejected(load):
 
 
 def test_long_decimals_can_be_imported_as_strings(load):
-    text = "12345678901234567890.120"
+    text = "123456789012345678901234567890123.121"
     data = parquet_of({"d": [Decimal(text)]})
-    assert "(column 'd')" in load("a.parquet", data, code=2)[1]
+    assert "'d'" in load("a.parquet", data, code=2)[1]
     assert load("a.parquet", data, "--types", "d=string") == ([{"d": text}], "")
 
 
@@ -206,9 +205,9 @@ CELLS = [
     (8.456, "000.00", 8.456, "without its format"),
     (0.155, "0.0%", 0.155, ""),
     (1234.567, '#,##0.00 "hours"', 1234.567, ""),
-    (45293, "YYYY-MM-DD HH:MM:SS", "2024-01-02 00:00:00", ""),
-    (45293, "[$-th-TH]d mmm yyyy", "2024-01-02", ""),
-    (45293.5, "yyyy-mm-dd", "2024-01-02 12:00:00", ""),
+    (45293, "YYYY-MM-DD HH:MM:SS", dt.datetime(2024, 1, 2), ""),
+    (45293, "[$-th-TH]d mmm yyyy", dt.date(2024, 1, 2), ""),
+    (45293.5, "yyyy-mm-dd", dt.datetime(2024, 1, 2, 12), ""),
     (0.5, "h:mm AM/PM", "12:00:00", ""),
     (1.5, "[h]:mm", 129600, ""),
     (60, "yyyy-mm-dd", 60, "not a valid date"),
@@ -254,7 +253,7 @@ def test_dates_of_a_1904_workbook(load):
         sheet.parent.epoch = dt.datetime(1904, 1, 1)
 
     data = workbook([["on"], [dt.date(2024, 2, 29)]], use_1904)
-    assert load("a.xlsx", data) == ([{"on": "2024-02-29"}], "")
+    assert load("a.xlsx", data) == ([{"on": dt.date(2024, 2, 29)}], "")
 
 
 def test_rows_that_are_stored_out_of_order_are_kept(load):
@@ -280,7 +279,6 @@ INVALID = {  # the second of three documents, and the cause
     "bson duplicate": (bson.encode({"a": 1, "b": 2}).replace(b"b\0", b"a\0"), "duplicate field"),
     "bson utf-8": (bson.encode({"v": "x"}).replace(b"x", b"\xff"), "invalid BSON"),
     "bson scope": (bson.encode({"v": bson.Code("x", {"x": 1})}), "unsupported type Code"),
-    "bson decimal": (bson.encode({"v": bson.Decimal128("1E+6000")}), "too large for a float"),
     "msgpack duplicate": (msgpack.packb({1: 1, "1": 2}), "duplicate field '1'"),
     "msgpack far date": (msgpack.packb({"v": msgpack.Timestamp(2**40)}), "between the years"),
     "msgpack utf-8": (b"\x81\xa1v\xa1\xff", "invalid msgpack"),

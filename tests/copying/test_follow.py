@@ -50,7 +50,7 @@ def test_a_restart_of_the_target_server(source, target, tmp_path, caplog, monkey
 
 
 def test_a_migration_of_the_source_replaces_the_copy(source, target):
-    prices = source.create_collection("prices")
+    prices = source._create_legacy("prices")
     prices.put("a", {"net": "19.90"})
     follow(source, target, lambda: prices.migrate_types({"net": "decimal"}))
     assert target["prices"].native_types and contents(target) == contents(source)

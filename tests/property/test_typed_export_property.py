@@ -158,13 +158,13 @@ def contents(typed):
     return list(typed.items()), stored
 
 
-def round_trip_failures(seed, make, native_types, folder):
+def round_trip_failures(seed, make, folder):
     """Yield the formats in which a random collection does not import back, with the reasons."""
     rng = random.Random(seed)
     fields, ids = random_fields(rng, make, 2), rng.choice(IDS)
     has_id = ids.hint is not str or rng.random() < 0.5
     model = make(rng, fields + [Field("key", ids, REQUIRED)] * has_id)
-    options = {"type": model, "id_field": "key" if has_id else None, "native_types": native_types}
+    options = {"type": model, "id_field": "key" if has_id else None}
     with velocity.open() as db:
         source = db.create_collection("source", **options)
         for id in ids.values:
@@ -187,11 +187,8 @@ def round_trip_failures(seed, make, native_types, folder):
 
 @pytest.mark.slow
 @pytest.mark.filterwarnings("error::velocity.UsageWarning")
-@pytest.mark.parametrize("native_types", [False, True])
 @pytest.mark.parametrize("make", [pydantic_model, dataclass_model, struct_model])
-def test_every_export_imports_back(make, native_types, tmp_path):
+def test_every_export_imports_back(make, tmp_path):
     seeds = range(SEED * MODELS, (SEED + 1) * MODELS)
-    failures = [
-        each for seed in seeds for each in round_trip_failures(seed, make, native_types, tmp_path)
-    ]
+    failures = [each for seed in seeds for each in round_trip_failures(seed, make, tmp_path)]
     assert not failures, "\n".join(failures)

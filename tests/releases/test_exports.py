@@ -43,6 +43,7 @@ def test_export_is_imported(archive, format, tmp_path):
                 state = state_of(db[name]) if name in db else {"documents": []}
                 if archive.manifest.get("schemas"):
                     assert definition_in(state) == definition_in(expected), name
+                    assert state.get("native_types") == expected.get("native_types"), name
                 check_documents(rows_in(state), rows_in(expected))
 
 

@@ -239,12 +239,15 @@ def test_native_values_are_shown_exactly_and_can_be_filtered(browser):
         db.create_collection("orders").put_many({"a": {**fields, "all": fields}, "b": {}})
         browser.open(data(page.url, "orders", filter=line))
         browser.until_text("#matches", "1–1 of 1 document")
-        browser.until_text(".badge", "native types")
         assert browser.texts(".grid td") == [digits, "2026-03-01", "2026-03-01T09:00:00", line]
         types = browser.ask("[...document.querySelectorAll('.grid td')].map((td) => td.title)")
         assert types == ["decimal", "date", "naive datetime", "object"]
         browser.open(data(page.url, "orders", filter="{net: 19.99}"))
         browser.until_text("#documents", "must be a Decimal, got a float")
+        db._create_legacy("old").put("a", {"v": {"$numberDecimal": "1"}})
+        browser.open(data(page.url, "old"))
+        browser.until_text(".badge", "legacy types")
+        browser.until_text(".grid td", '{$numberDecimal: "1"}')
 
 
 @pytest.mark.slow

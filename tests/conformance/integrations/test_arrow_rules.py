@@ -106,10 +106,10 @@ def db(scratch):
     return scratch.open()
 
 
-@pytest.fixture(params=[False, pytest.param(True, marks=pytest.mark.needs("native_types"))])
-def pair(request, db):
-    """Collections for put_arrow and for import_file, without and with native types."""
-    return [db.create_collection(name, native_types=request.param) for name in ("put", "imported")]
+@pytest.fixture
+def pair(db):
+    """Collections for put_arrow and for import_file."""
+    return [db.create_collection(name) for name in ("put", "imported")]
 
 
 def table_of(column):
@@ -146,13 +146,13 @@ def assert_same_types(collection, path):
 
 
 @pytest.mark.slow
+@pytest.mark.needs("native_types")
 @pytest.mark.parametrize("nesting", NESTINGS)
 def test_every_type(pair, nesting, tmp_path):
     for values in leaves():
         is_naive = getattr(values.type, "tz", "") is None
-        needs_zone = is_naive and not pair[0].native_types
         table = table_of(NESTINGS[nesting](values))
-        for zone in ["+02:00", "UTC" if needs_zone else None] if is_naive else [None]:
+        for zone in ["+02:00", None] if is_naive else [None]:
             assert_same_values(pair, table, tmp_path / "in.arrow", timezone=zone)
             assert_same_types(pair[0], tmp_path / "out.arrow")
 
@@ -201,7 +201,7 @@ def test_nanoseconds_before_1970_are_dropped(pair, tmp_path):
     number=st.floats(-1e30, 1e30).map(repr) | st.integers(-(10**20), 10**20).map(str),
     shift=st.integers(-20, 5),
 )
-def test_decimals_without_native_types(db, tmp_path, number, shift):
+def test_decimals_of_any_scale(db, tmp_path, number, shift):
     sign, digits, exponent = Decimal(number).as_tuple()
     scale = min(-exponent - shift, 60)
     value = Decimal((sign, digits, -scale))
@@ -238,14 +238,24 @@ def maps(values, kind):
     ("column", "reason"),
     [
         (maps([0] * 12_000 + [1 << 63], pa.uint64()), "row 12001, column 'value'"),
-        (maps([None, 0], pa.timestamp("s")), "row 2, column 'value': .* no time zone"),
         (maps([0, 2_932_897], pa.date32()), "row 2, .*years 1 and 9999.*'value'"),
-        (maps([Decimal("0." + "1" * 20)], pa.decimal128(30, 20)), "row 1, .*more digits"),
+        (maps([Decimal("1" * 35)], pa.decimal128(38, 0)), "row 1, column 'value'"),
     ],
 )
 def test_an_invalid_value_in_a_declined_column_is_located(db, column, reason):
     with pytest.raises(velocity.SchemaError, match=reason):
         db.create_collection("items").put_arrow(table_of(column), "id")
+
+
+@pytest.mark.parametrize("value", [Decimal("1.5"), date(2026, 3, 1), datetime(2026, 3, 1)], ids=str)
+def test_a_legacy_collection_rejects_native_values(db, tmp_path, value):
+    items = db._create_legacy("items")
+    for table in table_of([value]), table_of(maps([value], pa.scalar(value).type)):
+        with pytest.raises(velocity.SchemaError, match="migrate_types"):
+            items.put_arrow(table, "id")
+        with pytest.raises(velocity.SchemaError, match="migrate_types"):
+            items.import_file(written(table, tmp_path / "in.parquet"), id_field="id")
+    assert len(items) == 0
 
 
 def test_an_error_of_the_producer_is_reported(db):

@@ -193,9 +193,8 @@ def new_token(n):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("options", [[], ["--native-types"]], ids=str)
 @pytest.mark.parametrize("is_piped", [False, True], ids=["file", "pipe"])
-def test_a_database_through_the_command_line(tmp_path, is_piped, options):
+def test_a_database_through_the_command_line(tmp_path, is_piped):
     old, new, path = (str(tmp_path / name) for name in ("old", "new", "all.jsonl"))
     with velocity.open(old) as db, db.lock("nightly"):
         receipts = fill(db.queue("q"))
@@ -203,7 +202,7 @@ def test_a_database_through_the_command_line(tmp_path, is_piped, options):
         db.create_collection("empty")
         token = db.memoize(ttl=HOUR, collection="results")(new_token)(1)
     assert main(["export", "-d", old, "-o", path]) == 0
-    command = [sys.executable, "-m", "velocity", "import", "-d", new, *options]
+    command = [sys.executable, "-m", "velocity", "import", "-d", new]
     with open(path, "rb") as file:
         source = {"input": file.read()} if is_piped else {"stdin": file}
         subprocess.run(command, check=True, timeout=DEADLINE, **source)
@@ -257,7 +256,7 @@ def test_bodies_that_look_ambiguous_in_csv(source, db, tmp_path, bodies):
     assert [job.body for job in db.queue("q").claim_many(9)] == bodies
 
 
-def test_an_empty_queue_with_native_types_keeps_its_level(tmp_path):
+def test_an_empty_queue_keeps_its_level(tmp_path):
     old, new, path = (str(tmp_path / name) for name in ("old", "new", "all.jsonl"))
     with velocity.open(old) as db:
         db.queue("q")

@@ -181,8 +181,7 @@ def test_the_application_keeps_its_locks_on_an_sqlite_file(tmp_path):
 
 
 @pytest.mark.needs("native_types")
-@pytest.mark.parametrize("native_types", [False, True])
-def test_a_model_plans_and_validates(native_types, db, file):
+def test_a_model_plans_and_validates(db, file):
     pydantic = pytest.importorskip("pydantic")
 
     class Sale(pydantic.BaseModel):
@@ -193,7 +192,7 @@ def test_a_model_plans_and_validates(native_types, db, file):
         due: date
         state: str = "open"
 
-    sales = db.create_collection("s", type=Sale, id_field="number", native_types=native_types)
+    sales = db.create_collection("s", type=Sale, id_field="number")
     text = "number,zip,net,at,due,extra\n1,10115,$19.90,2026-03-01 9:30,31.03.2026,x\n"
     with pytest.raises(SchemaError, match="line 3"):
         sales.import_file(file(text + "2,1,,2026-03-01 9:30,31.03.2026,x\n"), id_field="number")

@@ -247,6 +247,11 @@ class Plan:
             for name in sorted(names.keys() - {ALL_COLUMNS, *seen}):
                 problem = f"column {name!r} not found{did_you_mean(name, seen)}"
                 yield option_problem(keyword, problem)
+        for name in sorted(formats.keys() & seen.keys()):
+            if self._options.type_of(name) == "string":
+                origin = self._options.origin_of(name)
+                problem = f"column {name!r} is not converted, since the {origin} requires strings"
+                yield option_problem("date_format", problem)
         if ALL_COLUMNS in formats and not self.dated - formats.keys():
             yield f"{option('date_format', formats[ALL_COLUMNS])} fits the first value of no column"
 
@@ -280,14 +285,14 @@ class Plan:
             if name in self.inferred and " or " in column.type:
                 raise InputError(_mixed_types(name, column))
         for each in self.columns():
-            if each.field in self._date_strings and each.origin != "option":
+            is_inferred = each.name in self.inferred and each.origin != "option"
+            if is_inferred and each.field in self._date_strings:
                 self._check_date_strings(each.name, self._date_strings[each.field])
 
     def _check_date_strings(self, name: str, stored: str) -> None:
         """Reject strings that a legacy collection would hold in two notations of dates."""
-        has_format = name in self._options.date_formats
         for text in self._columns[name].texts:
-            if has_format or (name in self.inferred and shape_of(text.strip()).kind in DATES):
+            if shape_of(text.strip()).kind in DATES:
                 raise InputError(
                     f"column {name!r} has dates such as {text!r}, but the collection is of an "
                     f"earlier release, and has strings such as {stored!r}. Convert it with "
@@ -313,6 +318,7 @@ class Plan:
             if note := self._type_note(name, column):
                 self._notes.add(note)
             is_open = options.type_of(name) == "auto" and name not in (ID, options.id_field)
+            is_open &= self._settings.rename.get(name, name) not in self._date_strings
             if is_open and name not in self.advised:
                 if note := advice(name, column.texts):
                     self._notes.add(note)
