@@ -13,7 +13,7 @@ import pytest
 import velocity
 from examples.sqlite_backend.velocity_sqlite import SQLiteBackend
 from support.importing import run
-from velocity.backend import ConnectOptions
+from velocity.backend import register_backend
 
 LOOKALIKE = {"$numberDecimal": "1.50"}
 OLD = {"net": "19.90", "day": "2026-03-01", "odd": LOOKALIKE}
@@ -145,12 +145,15 @@ def test_the_output_of_scan_has_decimals():
     assert stored() == {"a": {"v": Decimal("1.50")}}
 
 
-def test_a_backend_without_native_types_gets_all_documents_or_none():
-    backend = SQLiteBackend("sqlite:///plain.db", ConnectOptions())
-    backend.capabilities = replace(backend.capabilities, native_types=False)
+class PlainBackend(SQLiteBackend):
+    capabilities = replace(SQLiteBackend.capabilities, native_types=False)
+
+
+def test_a_backend_without_native_types_gets_all_documents_or_none(tmp_path):
+    register_backend("plain", PlainBackend)
     Path("file").write_text(lines({"native_types": True}, record("a", 1), record("b", LOOKALIKE)))
-    with velocity.VelocityDB(backend=backend) as db, velocity.serve(db, "127.0.0.1:0") as server:
-        command = "import", "file", "--connect", server.addresses[0]
+    command = "import", "file", "--connect", f"plain://{tmp_path}/plain.db"
+    with velocity.connect(command[-1]) as db:
         code, messages = run(*command)
         assert code == 2 and "line 3" in messages and db.list_collections() == []
         assert run(*command, "--on-error", "skip")[0] == 1 and list(db["c"]) == ["a"]

@@ -138,7 +138,7 @@ def test_unsigned_integers_are_exact_or_rejected(load):
 def test_long_decimals_can_be_imported_as_strings(load):
     text = "123456789012345678901234567890123.121"
     data = parquet_of({"d": [Decimal(text)]})
-    assert "'d'" in load("a.parquet", data, code=2)[1]
+    assert "d: decimals must be" in load("a.parquet", data, code=2)[1]
     assert load("a.parquet", data, "--types", "d=string") == ([{"d": text}], "")
 
 

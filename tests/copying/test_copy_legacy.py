@@ -71,6 +71,6 @@ def test_a_later_native_value_is_rejected_too(source, plain):
             source["other"].put("a", {"net": Decimal(1)})
 
     source.create_collection("other")
-    with pytest.raises(velocity.SchemaError, match="decimals"):
+    with pytest.raises(velocity.ConfigError, match="'other' has decimals"):
         velocity.copy(source, plain, progress=write)
     assert len(plain["other"]) == 0

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import TYPE_CHECKING, cast
 
@@ -189,9 +189,7 @@ def check_filled(sources: Mapping[str, Collection]) -> None:
 def check_documents(source: Collection, target: VelocityDB) -> None:
     """Reject a document that the target cannot store. MongoDB's encoding is less compact."""
     if is_legacy_copy(source, target) and not source._is_legacy:
-        for document in source.scan():
-            if has_native(document.to_dict()):
-                raise _has_native_values(source.name, f"document {document.id!r:.80}")
+        reject_native_values(source.name, source.scan())
     if is_mongodb(target._backend) and not is_mongodb(source._backend):
         from velocity.py.mongodb.loading import SAFE_SIZE, check_storable  # imports pymongo
 
@@ -201,6 +199,13 @@ def check_documents(source: Collection, target: VelocityDB) -> None:
                     check_storable(document)
                 except SchemaError as error:
                     raise ConfigError(f"collection {source.name!r}: {error}, {_EXCLUDE}") from None
+
+
+def reject_native_values(name: str, documents: Iterable[Document]) -> None:
+    """Check documents for a target that has only legacy collections. `load` would store them."""
+    for document in documents:
+        if has_native(document.to_dict()):
+            raise _has_native_values(name, f"document {document.id!r:.80}")
 
 
 def check_vacant(

@@ -25,6 +25,7 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.definitions.definition import Definition
 from velocity.py.records.copying import CopyPhase
 from velocity.py.tools.copying.checkpoint import Checkpoint
+from velocity.py.tools.copying.checks import reject_native_values
 from velocity.py.tools.copying.comparison import Comparison, Pair
 from velocity.py.tools.copying.definitions import redefine
 from velocity.py.tools.copying.feeds import Changes, Feed, FeedPosition, present
@@ -239,6 +240,8 @@ class Mirror:
     def _store(self, documents: list[Document]) -> list[Document]:
         if not documents:
             return []
+        if self.target._is_legacy and not self.source._is_legacy:
+            reject_native_values(self.source.name, documents)
         self._marker.announce(self.target.name, documents)
         with self._unique_writes if self.definition.has_unique else nullcontext():
             return store(self.target, documents)

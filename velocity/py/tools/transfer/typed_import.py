@@ -4,10 +4,10 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime, time, timedelta, tzinfo
 from decimal import Decimal
-from enum import Enum, EnumMeta
+from enum import EnumMeta
 from functools import partial
 from pathlib import PurePath
-from typing import Any, Literal, get_args, get_origin
+from typing import Any
 from uuid import UUID
 
 from velocity._core.document import Document
@@ -21,6 +21,7 @@ from velocity.py.api.writes.bulk import put_in_chunks
 from velocity.py.language.id_field import ID
 from velocity.py.records.importing import ImportReport, Paths
 from velocity.py.schema.coercion import stored_object
+from velocity.py.schema.hints import class_of, literal_values
 from velocity.py.schema.places import Place
 from velocity.py.schema.text_types import written
 from velocity.py.tools.formats.conversion import in_zone
@@ -149,12 +150,9 @@ def _type_of(place: Place) -> str:
 
 def _classes(hint: Any) -> Iterable[Any]:
     """Return the class of a hint, or the classes of the values that it enumerates."""
-    if get_origin(hint) is Literal:
-        return {type(written(each)) for each in get_args(hint) if each is not None}
-    if isinstance(hint, EnumMeta):
-        members: Iterable[Enum] = hint.__members__.values()
-        return {type(written(each)) for each in members}
-    return [get_origin(hint) or hint]
+    kind = class_of(hint)
+    values = kind.__members__.values() if isinstance(kind, EnumMeta) else literal_values(hint)
+    return {type(written(each)) for each in values if each is not None} or [kind]
 
 
 def _type_of_class(place: Place, kind: Any) -> str:
