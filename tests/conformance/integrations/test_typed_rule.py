@@ -42,6 +42,7 @@ class Cash(Payment):
 class Order(BaseModel):
     payment: Payment = Payment()
     others: list[Payment] = []
+    pair: tuple[int, Payment] | None = None
     extra: Any = None
     due: date | str = ""
 
@@ -112,6 +113,7 @@ def test_an_update_cannot_add_a_nested_undeclared_field(db):
         ({"payment": {"note": 1}}, "payment.note"),
         ({"$set": {"payment": {"note": 1}}}, "payment.note"),
         ({"$push": {"others": {"note": 1}}}, "others.note"),
+        ({"pair": (1, {"note": 1})}, "pair.note"),
         ([{"$set": {"others": {"$concatArrays": ["$others", [Transfer()]]}}}], "others.reference"),
     ):
         with pytest.raises(SchemaError, match=f"does not declare the field '{name}'"):
@@ -169,6 +171,15 @@ def test_a_typed_dict_has_only_its_keys(db):
         with pytest.raises(SchemaError, match="does not declare the field '(addresses.)?pin'"):
             write()
     assert dict(customers) == {"a": {"name": "Ann", "fax": "555", "addresses": [{"city": "Oslo"}]}}
+
+
+def test_the_input_of_an_alias_path_is_not_stored(db):
+    class Named(BaseModel):
+        first: str = Field(validation_alias=pydantic.AliasPath("names", 0))
+
+    named = db.create_collection("c", type=Named)
+    named.put("a", {"names": ["Ann", "Lee"]})
+    assert named.untyped["a"] == {"first": "Ann"}
 
 
 def test_a_model_may_allow_other_fields(db):
@@ -272,6 +283,7 @@ def test_the_defaults_of_a_schema_take_precedence(db):
     [
         ({"payment": Transfer()}, "does not declare the field 'payment.reference'"),
         ({"others": [Payment(), Transfer()]}, "does not declare the field 'others.reference'"),
+        ({"pair": (1, Transfer())}, "does not declare the field 'pair.reference'"),
         ({"payment": Cash()}, "the Cash in 'payment' would read back as a Payment"),
         ({"extra": {"key": UUID(int=1)}}, "the UUID in 'extra.key' would read back as a str"),
         ({"due": "2027-01-04"}, "the str in 'due' would read back as a date"),

@@ -70,10 +70,9 @@ def unwanted(place: Place, stored: Any, path: Path = ()) -> Iterator[Difference]
         for position, each in enumerate(stored):
             yield from unwanted(place.child(str(position))[1], each, (*path, position))
     elif type(stored) is dict and place.has_models:
-        leaves, declared = _names_at(place)
-        for name in sorted(stored.keys() - leaves, key=str):
+        for name in sorted(stored.keys() - _leaves(place), key=str):
             (own, inner), value = place.child(name), stored[name]
-            if declared is not None and name not in declared:
+            if is_undeclared(place, name):
                 yield Difference((*path, name), Cause.UNDECLARED, value, place.classes[0])
             elif own not in place.excluded:
                 yield from unwanted(inner, value, (*path, name))
@@ -82,18 +81,23 @@ def unwanted(place: Place, stored: Any, path: Path = ()) -> Iterator[Difference]
 
 
 @lru_cache(maxsize=4096)
-def _names_at(place: Place) -> tuple[set[str], set[str] | None]:
-    """Return the names that need no check, and all that are allowed. None allows any."""
+def _leaves(place: Place) -> set[str]:
+    """Return the names of the fields that cannot be or have an unwanted one."""
     codecs = map(codec_of, filter(is_pydantic, place.classes))
     serialized = {name for codec in codecs for name in codec.serialized}  # they have any form
-    leaves = {
+    return {
         name
         for name, own in place.names.items()
         if own not in place.excluded and (name in serialized or not place.child(name)[1].has_models)
     }
-    if not place.names or not place.find_undeclared(""):
-        return leaves, None
-    return leaves, set(place.names).union(*(attributes_by_name(k) or () for k in place.classes))
+
+
+def is_undeclared(place: Place, name: Any) -> bool:
+    """Whether the models at a place neither have a field of this name, nor allow other fields."""
+    if name in place.names or any(name in (attributes_by_name(k) or ()) for k in place.classes):
+        return False
+    # The empty name stands for all undeclared ones, of which some could be taken for a path.
+    return place.ignores(name) or bool(place.names and place.find_undeclared(""))
 
 
 def is_excluded(model: type, name: str, value: Any) -> bool:

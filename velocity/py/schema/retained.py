@@ -4,6 +4,7 @@ from collections import defaultdict, deque
 from collections.abc import Mapping
 from typing import Any
 
+from velocity.py.schema.losses import is_undeclared
 from velocity.py.schema.places import Place
 from velocity.py.values.equality import values_equal
 
@@ -66,7 +67,7 @@ class Retainer:
                 merged[name] = value
             elif name in validated:
                 merged[name] = self.merge(inner, validated[name], value, present.get(name))
-            elif name in present or place.ignores(name) or stored in place.excluded:
+            elif name in present or is_undeclared(place, name) or stored in place.excluded:
                 merged[name] = value
                 if stored not in given:  # it would hide the later writes to this alias
                     merged.pop(stored, None)
@@ -79,7 +80,7 @@ class Retainer:
         return any(
             name in place.excluded
             or (name in place.computed and self._keeps_computed)
-            or place.ignores(name)
+            or is_undeclared(place, name)
             or self._has_more(place.child(name)[1], value)
             for name, value in _object(given).items()
         )

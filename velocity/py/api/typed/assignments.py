@@ -95,9 +95,9 @@ class _Assignments:
             for name, each in value.items():
                 stored, inner = place.child(name)
                 yield from self._of_value(inner, each, (*path, stored))
-        elif isinstance(value, (list, tuple)) and place.element.names:
-            for position, each in enumerate(value):
-                yield from self._of_value(place.child(str(position))[1], each, path)
+        elif isinstance(value, (list, tuple)) and place.element.names and not place.positions:
+            for each in value:
+                yield from self._of_value(place.element, each, path)
         elif type(value) not in PRIMITIVES or len(place.classes) > 1 or self._root.has_serializers:
             yield from _read_back(place, value, path)
 
@@ -112,7 +112,7 @@ def _reader(place: Place) -> Reader | None:
     """Return what a read does with a stored value, or None if that takes the entire document."""
     if place.validate is not None:
         read: Reader = partial(place.validate, is_stored=True)
-    elif place.hints and not place.in_pydantic:
+    elif place.hints and (not place.in_pydantic or all(map(is_pydantic, place.hints))):
         read = value_reader(Union[tuple(place.hints)])  # noqa: UP007
     else:
         return None

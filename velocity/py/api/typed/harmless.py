@@ -30,16 +30,18 @@ def harmless_test(root: FieldRule, place: Place) -> Callable[[Any], bool]:
         for name, value in changes.items():
             if name not in root.fields or not root.fields[name].is_certain(value):
                 return None
-        return lambda update: True
+        return (lambda update: True) if place.excluded.isdisjoint(changes) else None
 
-    test = partial(ByShape(by_classes).convert, partial(_is_harmless, root, place))
-    if not reads_unwanted(place):
-        return test
-    return lambda update: test(update) and not any(any(unwanted(place, e)) for e in _parts(update))
+    def is_wanted_and_harmless(update: Any) -> bool:
+        parts = _parts(update, place.has_unstored)
+        return _is_harmless(root, place, update) and not any(any(unwanted(place, e)) for e in parts)
+
+    test = is_wanted_and_harmless if reads_unwanted(place) else partial(_is_harmless, root, place)
+    return partial(ByShape(by_classes).convert, test)
 
 
-def _parts(update: Any) -> Iterator[Any]:
-    """Yield each value of an update as a document that has only this value."""
+def _parts(update: Any, has_excluded: bool) -> Iterator[Any]:
+    """Yield each value that may be or have an unwanted field, as a document with only it."""
     if not has_operators(update):
         yield update
         return
@@ -47,9 +49,10 @@ def _parts(update: Any) -> Iterator[Any]:
         for path, value in changes.items() if type(changes) is dict else ():
             if operator in ("$push", "$addToSet"):
                 value = value.get("$each", [value]) if type(value) is dict else [value]
-            for name in reversed(str(path).split(".")):
-                value = {name: value}
-            yield value
+            if has_excluded or type(value) in (dict, list):
+                for name in reversed(str(path).split(".")):
+                    value = {name: value}
+                yield value
 
 
 def _is_harmless(root: FieldRule, place: Place, update: Any) -> bool:
