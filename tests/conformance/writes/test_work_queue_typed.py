@@ -14,7 +14,7 @@ from support.waiting import DEADLINE
 pytestmark = pytest.mark.needs("atomic")
 
 FIELDS = {"order": UUID(int=7), "day": date(2030, 1, 2), "total": Decimal("1.50")}
-STORED = {name: str(value) for name, value in FIELDS.items()}
+STORED = FIELDS | {"order": str(FIELDS["order"])}
 
 
 @dataclass
