@@ -1,22 +1,26 @@
-"""After any typed write, the read, the stored document, an index and `$sum` agree with the model.
+"""A typed write either reads back equal, or raises and writes nothing. It never warns.
 
-The oracle applies each write to a dict of inputs, and builds the class from that.
+After it, the read, the stored document, an index and `$sum` agree with the model. The oracle
+applies each write to a dict of inputs, and builds the class from that.
 """
 
 import dataclasses
 import json
 import random
 import uuid
-import warnings
 from decimal import Decimal
-from typing import Annotated, Any, NamedTuple
+from functools import partial
+from typing import Annotated, Any, NamedTuple, NewType, TypedDict
 
 import pytest
 
 import velocity
+from support.hint_forms import Money, classes_of, random_form
 
 pydantic = pytest.importorskip("pydantic")
 msgspec = pytest.importorskip("msgspec")
+# pydantic warns of ReadOnly when a class is defined.
+pytestmark = pytest.mark.filterwarnings("error", "ignore:.* using the `ReadOnly` qualifier")
 
 
 class Spec(NamedTuple):
@@ -35,15 +39,19 @@ class Home:
         self.city = self.city.lower()
 
 
+type Maybe[T] = T | None
+type Scores = dict[str, int]
+Token = NewType("Token", uuid.UUID)
+
 SPECS = {
-    "home": Spec(Home | None, [None, Home("bern", 2)], None, lambda: None),
-    "scores": Spec(dict[str, int], [{}, {"a": 1}], None, dict),
+    "home": Spec(Maybe[Home], [None, Home("bern", 2)], None, lambda: None),
+    "scores": Spec(Scores, [{}, {"a": 1}], None, dict),
     "email": Spec(str, ["a@x.org", "B@X.org", "C@x.org"], str.lower),
     "name": Spec(str, ["Ann", " Bo ", ""], str.strip, lambda: "nobody"),
     "level": Spec(int, [-5, 3, 50], lambda n: min(max(n, 0), 10), lambda: 7),
     "tags": Spec(list[str], [[], ["b", "a", "b"], ["c"]], lambda t: sorted(set(t)), list),
-    "token": Spec(uuid.UUID, [uuid.UUID(int=1), uuid.UUID(int=2)], None, uuid.uuid4),
-    "price": Spec(Decimal, [Decimal("1.5"), Decimal("2.254")], lambda d: round(d, 2)),
+    "token": Spec(Token, [uuid.UUID(int=1), uuid.UUID(int=2)], None, uuid.uuid4),
+    "price": Spec(Money, [Decimal("1.5"), Decimal("2.254")], lambda d: round(d, 2)),
     "code": Spec(int | str, [1, "1", "x"], None, lambda: 0),
     "note": Spec(str | None, [None, "n"], None, lambda: None),
     "active": Spec(bool, [True, False], None, lambda: True),
@@ -110,14 +118,13 @@ def as_json(value):
     return vars(value) if isinstance(value, Home) else str(value)
 
 
-def without_password(fields):
-    """Leave out the field that only the subclass declares."""
-    return {name: each for name, each in fields.items() if name.lower() != "password"}
-
-
 def without_nulls(fields):
     """A missing field and None are the same to reads and queries."""
     return {name: each for name, each in fields.items() if each is not None}
+
+
+def contents(typed):
+    return {each.id: (each.version, each.to_dict()) for each in typed.untyped.scan()}
 
 
 class Scene:
@@ -150,10 +157,10 @@ class Scene:
 
     def value(self, inputs):
         """Return something to write, and the inputs that it stands for."""
-        way = self.rng.choice(["instance", "modified", "dict", "subclass", "dict with more"])
-        if way.startswith("dict"):
-            return inputs | ({"password": "secret"} if way != "dict" else {}), inputs
-        instance = (self.subclass if way == "subclass" else self.model)(**inputs)
+        way = self.rng.choice(["instance", "modified", "dict"])
+        if way == "dict":
+            return inputs, inputs
+        instance = self.model(**inputs)
         for name, each in self.inputs().items() if way == "modified" else ():
             setattr(instance, name, each)
         return instance, self.values(instance)
@@ -171,6 +178,22 @@ class Scene:
             ]
         )()
         self.expect(id, inputs)
+
+    def put_undeclared(self, id):
+        inputs, typed = self.inputs(), self.typed
+        value = self.rng.choice([self.subclass(**inputs), inputs | {"password": "secret"}])
+        jobs = self.db.queue("refused", type=self.model)
+        writes = [
+            lambda: typed.put(id, value),
+            lambda: typed.add(value),
+            lambda: typed.put_many([("new", self.model(**inputs)), (id, value)]),
+            lambda: self.db.run_transaction(lambda tx: typed.in_transaction(tx).put(id, value)),
+            lambda: jobs.put(value),
+        ]
+        before = contents(typed)
+        with pytest.raises(velocity.SchemaError, match="(?i)password"):
+            self.rng.choice(writes)()
+        assert contents(typed) == before and not jobs.list()
 
     def create(self, id):
         inputs, path = self.inputs(), self.folder / "rows.jsonl"
@@ -234,10 +257,10 @@ class Scene:
         assert body == self.model(**{name: getattr(body, name) for name in self.specs} | inputs)
         self.mirror.put("m", body)
         stored = without_nulls(self.db.queue("jobs").get(id).body)
-        assert without_password(stored) == self.stored(self.mirror, "m")
+        assert stored == self.stored(self.mirror, "m")
 
     def stored(self, typed, id):
-        return without_password(without_nulls(typed.untyped[id].to_dict()))
+        return without_nulls(typed.untyped[id].to_dict())
 
     def check(self, id):
         typed, expected = self.typed, self.expected[id]
@@ -255,14 +278,13 @@ class Scene:
 
 def run(library, seed, folder):
     rng = random.Random(seed)
-    with velocity.open(native_types=rng.random() < 0.5) as db, warnings.catch_warnings():
-        warnings.filterwarnings("ignore", "the write stores the field 'password'")
+    with velocity.open() as db:
         scene = Scene(db, library, rng, folder)
         for _ in range(30):
             id = rng.choice("abc")
             writes = [scene.put, scene.create]
             if id in scene.expected:
-                writes += [scene.enqueue, *[scene.update] * 4]
+                writes += [scene.enqueue, scene.put_undeclared, *[scene.update] * 4]
             rng.choice(writes)(id)
             scene.check(id)
 
@@ -278,3 +300,58 @@ def test_reads_documents_indexes_and_sums_agree(library, seed, tmp_path):
 def test_many_models(library, tmp_path):
     for seed in range(4, 150):
         run(library, seed, tmp_path)
+
+
+def model_with(library, hint):
+    """Return a class with the field `x`, or None if the library does not support its hint."""
+    if library == "dataclass":
+        return dataclasses.make_dataclass("Model", [("x", hint)])
+    if library == "TypedDict":
+        return TypedDict("Model", {"x": hint})
+    try:
+        if library == "pydantic":
+            model = pydantic.create_model("Model", x=(hint, ...))
+            return model if model.__pydantic_complete__ else None
+        model = msgspec.defstruct("Model", [("x", hint)])
+        msgspec.msgpack.Decoder(model)
+    except TypeError, NameError, RuntimeError:
+        return None
+    return model
+
+
+def run_hint(library, seed):
+    rng = random.Random(seed)
+    hint, valid, invalid = random_form(rng)
+    if (model := model_with(library, hint)) is None:
+        return
+    is_ours = library in ("dataclass", "TypedDict")  # otherwise the library decides what is valid
+    with velocity.open() as db:
+        typed = db.create_collection("typed", type=model)
+        for value, is_valid in [(each, True) for each in valid] + [(e, False) for e in invalid]:
+            try:
+                instance = model(x=value)
+            except pydantic.ValidationError:
+                continue
+            value = instance["x"] if library == "TypedDict" else instance.x
+            writes = [
+                partial(typed.put, "a", instance),
+                partial(typed.put_many, [("a", instance)]),
+                partial(typed.update, "a", {"x": value}, upsert=True),
+                partial(typed.update_where, {"_id": "a"}, {"$set": {"x": value}}, upsert=True),
+            ]
+            before, write = contents(typed), rng.choice(writes)
+            try:
+                write()
+            except velocity.SchemaError:
+                assert contents(typed) == before and not (is_ours and is_valid), (hint, write)
+            else:
+                assert typed["a"] == instance, (hint, write)
+                if is_ours:
+                    assert is_valid and classes_of(typed["a"]) == classes_of(instance), hint
+
+
+@pytest.mark.parametrize("library", ["dataclass", "TypedDict"])
+@pytest.mark.parametrize("seeds", [range(25), pytest.param(range(25, 300), marks=pytest.mark.slow)])
+def test_values_of_any_hint_read_back_equal_or_are_rejected(library, seeds):
+    for seed in seeds:
+        run_hint(library, seed)

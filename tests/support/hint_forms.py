@@ -182,6 +182,29 @@ if frozen := getattr(builtins, "frozendict", None):  # Python 3.15
     }
 
 
+# Each makes a hint from another, and a value from one of that other hint.
+_WRAPPERS = [
+    (lambda hint: list[hint], lambda value: [value]),
+    (lambda hint: dict[str, hint], lambda value: {"k": value}),
+    (lambda hint: Pair[hint], lambda value: (value, value)),
+    (lambda hint: Table[hint], lambda value: {"k": [value]}),
+    (lambda hint: Box[hint], lambda value: Box(value, [value])),
+    (lambda hint: Crate[hint], lambda value: Crate([value])),
+    (lambda hint: Span[hint], Span),
+    (lambda hint: Entry[hint], lambda value: {"value": value}),
+    (lambda hint: typing.TypeAliasType("Alias", hint), lambda value: value),
+    (lambda hint: Annotated[hint, "note"], lambda value: value),
+]
+
+
+def random_form(rng):
+    """Return one of FORMS within up to three containers, generic classes and aliases."""
+    form = FORMS[rng.choice(sorted(FORMS.keys() - {"final"}))]  # which cannot be nested
+    for around, wrap in rng.choices(_WRAPPERS, k=rng.randrange(4)):
+        form = Form(around(form.hint), [*map(wrap, form.valid)], [*map(wrap, form.invalid)])
+    return form
+
+
 def classes_of(value):
     """Return a value's class with those of its parts, which `==` ignores."""
     if isinstance(value, Mapping):
