@@ -3,7 +3,7 @@
 import uuid
 from collections.abc import Callable
 from functools import lru_cache, partial
-from typing import Any
+from typing import Any, cast
 
 from velocity._core.document import Document
 from velocity._core.errors import SchemaError
@@ -178,8 +178,8 @@ def binding_of[T](
     Bindings are cached, because applications may get a handle for each request.
     """
     is_hashable = isinstance(model, type) and {*map(type, names)} <= {str, type(None)}
-    make = _cached if default is None and is_hashable else _cached.__wrapped__
-    return make(kind, model, *names, form_of(default))
+    make: Any = _cached if default is None and is_hashable else _cached.__wrapped__
+    return cast("Binding[T]", make(kind, model, *names, form_of(default)))
 
 
 @lru_cache(maxsize=512)

@@ -103,7 +103,7 @@ class _Assignments:
 
 
 @lru_cache(maxsize=512)
-def _place_of(kind: type, form: Form) -> Place:
+def _place_of(kind: Any, form: Form) -> Place:
     return Place([kind], form)
 
 
