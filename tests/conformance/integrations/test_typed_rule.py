@@ -77,6 +77,11 @@ def db(scratch):
 def test_an_undeclared_field_is_rejected(db):
     users, sign_up = db.create_collection("c", type=User), SignUp(email="A", password="secret")
     users.put("a", User(email="a"))
+
+    def in_transaction(method):
+        with db.transaction() as tx:
+            getattr(users.in_transaction(tx), method)("a", sign_up)
+
     for write in (
         lambda: users.add(sign_up),
         lambda: users.add(sign_up.model_dump()),
@@ -94,8 +99,8 @@ def test_an_undeclared_field_is_rejected(db):
         lambda: users.update("b", sign_up, upsert=True),
         lambda: users.update_where({"email": "b"}, {"password": "secret"}, upsert=True),
         lambda: users.find_one_and_update({}, {"password": "secret"}),
-        lambda: db.run_transaction(lambda tx: users.in_transaction(tx).put("a", sign_up)),
-        lambda: db.run_transaction(lambda tx: users.in_transaction(tx).update("a", sign_up)),
+        lambda: in_transaction("put"),
+        lambda: in_transaction("update"),
         lambda: db.queue("q", type=User).put(sign_up),
     ):
         with pytest.raises(SchemaError, match="does not declare the field 'password'") as caught:
