@@ -89,10 +89,10 @@ def test_stored_strings_of_numbers_require_a_type(db, file):
     assert values["a"]["w"] == "10115"
 
 
-def test_a_string_field_takes_normalized_dates(db, file):
+def test_a_string_field_takes_dates_as_they_are_written(db, file):
     days = db.create_collection("days", Schema().add_field("on", "string"))
     days.import_file(file("k,on\na,31/03/2026\n"), id_field="k")
-    assert days["a"]["on"] == "2026-03-31"
+    assert days["a"]["on"] == "31/03/2026"
 
 
 @pytest.mark.parametrize(
@@ -193,9 +193,9 @@ def test_a_model_plans_and_validates(db, file):
         state: str = "open"
 
     sales = db.create_collection("s", type=Sale, id_field="number")
-    text = "number,zip,net,at,due,extra\n1,10115,$19.90,2026-03-01 9:30,31.03.2026,x\n"
+    text = "number,zip,net,at,due\n1,10115,$19.90,2026-03-01 9:30,31.03.2026\n"
     with pytest.raises(SchemaError, match="line 3"):
-        sales.import_file(file(text + "2,1,,2026-03-01 9:30,31.03.2026,x\n"), id_field="number")
+        sales.import_file(file(text + "2,1,,2026-03-01 9:30,31.03.2026\n"), id_field="number")
     with pytest.raises(SchemaError, match="cannot hold"):
         sales.import_file(file(text), auto_id=True)
     assert len(sales) == 0
@@ -204,7 +204,6 @@ def test_a_model_plans_and_validates(db, file):
     assert repr(found) == repr(
         Sale(number=1, zip="10115", net="19.90", at="2026-03-01T09:30", due="2026-03-31")
     )
-    assert sales.untyped["1"]["extra"] == "x"
 
 
 @dataclass
@@ -262,7 +261,7 @@ def test_an_index_on_the_id_field_finds_imported_documents(ids, db, file):
 
 
 @pytest.mark.parametrize("format", ["csv", "sqlite"])
-def test_an_export_with_serializers_and_undeclared_fields_imports_back(format, db, tmp_path):
+def test_an_export_with_serializers_imports_back(format, db, tmp_path):
     pydantic = pytest.importorskip("pydantic")
 
     def split(value):
@@ -276,12 +275,20 @@ def test_an_export_with_serializers_and_undeclared_fields_imports_back(format, d
 
     source, copy = (db.create_collection(name, type=Post) for name in ("source", "copy"))
     source["a"] = Post(tags=["x", "y"], part=Part(1, "bolt"))
-    source.untyped.update("a", {"$set": {"seen": 1, "part.color": "red"}})
     with warnings.catch_warnings():
         warnings.simplefilter("ignore")  # it describes an import without the model
         source.export_file(tmp_path / f"a.{format}")
     copy.import_file(tmp_path / f"a.{format}", id_field="_id")
     assert copy.untyped["a"] == source.untyped["a"]
+
+
+def test_only_the_column_of_the_ids_may_be_undeclared(db, file):
+    parts = db.create_collection("parts", type=Part)
+    with pytest.raises(SchemaError, match="line 2: .*does not declare the field 'password'"):
+        parts.import_file(file("k,stock,name,password\na,1,bolt,secret\n"), id_field="k")
+    assert not len(parts)
+    parts.import_file(file("k,stock,name\na,1,bolt\n"), id_field="k")
+    assert parts["a"] == Part(1, "bolt") and "k" not in parts.untyped["a"]
 
 
 def test_a_column_that_contradicts_the_id_is_rejected(db, file):

@@ -5,7 +5,6 @@ from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime, time, timedelta, tzinfo
 from decimal import Decimal
 from enum import EnumMeta
-from functools import partial
 from pathlib import PurePath
 from typing import Any
 from uuid import UUID
@@ -94,7 +93,7 @@ class _Model:
         self._nulls = NullCells(self._root)
         self._has_durations = any(timedelta in place.native for place in self._root.reachable)
         self._id_columns = [ID]  # of an export, which do not become fields
-        if isinstance(id_field, str) and typed._rule.forbids_extras:
+        if isinstance(id_field, str) and self._root.find_undeclared(id_field):
             self._id_columns.append(id_field)
 
     def stored(self, id: str, fields: dict[str, Any], is_row: bool) -> dict[str, Any]:
@@ -107,9 +106,7 @@ class _Model:
         declared = {name: value for name, value in fields.items() if name in self.types}
         others = {name: value for name, value in fields.items() if name not in declared}
         given = stored_object(self._root, declared, False) | others
-        # As the replaced document, the row prevents warnings of the fields that the model lacks.
-        replaced = partial(Document, fields=given)
-        return dict(typed._binding.fields(typed.name, id, given, typed._declared, False, replaced))
+        return dict(typed._binding.fields(typed.name, id, given, typed._declared, False, None))
 
     def _without_id(self, id: str, fields: dict[str, Any]) -> dict[str, Any]:
         """Omit the columns that only hold the id. Raises InputError if one has another."""
