@@ -43,7 +43,7 @@ def test_a_recovered_cluster_keeps_them_and_sends_them_in_a_snapshot(tmp_path):
             joined[level].put("b", {"order": ORDER})
             assert is_order(eventually(lambda level=level: first[level].get("b"))["order"])
         joined.create_collection("later", consistency="strong").put("a", {})
-        assert not first["later"].native_types
+        assert first["later"].native_types
         assert_replicated(cluster)
 
 
@@ -54,6 +54,31 @@ def test_a_database_keeps_them_when_it_becomes_a_cluster(tmp_path):
     with Cluster(tmp_path, 1, timeout=DEADLINE) as cluster:
         cluster.join("n2", "n1")
         assert_replicated(cluster)
+
+
+def test_legacy_queues_and_eventual_collections_keep_them_everywhere(tmp_path):
+    def assert_kept(db):
+        assert is_order(eventually(lambda: db["notes"].get("a")))
+        assert is_order(db.queue("jobs", create=False).get("a").body)
+        assert not db["notes"].native_types and not db["jobs"].native_types
+
+    with Cluster(tmp_path, 1, timeout=DEADLINE) as cluster:
+        db = cluster.nodes["n1"]
+        notes = db._create_legacy("notes", consistency="eventual")
+        db._create_legacy("jobs", consistency="strong")
+        with velocity.connect(cluster.addresses["n1"], timeout=DEADLINE) as client:
+            client["notes"].put("a", ORDER)
+            client.queue("jobs").put(ORDER, id="a")
+            assert client["notes"].count({"price": ORDER["price"]}) == 1
+        assert is_order(notes["a"])
+        assert_kept(cluster.join("n2", "n1"))
+        cluster.stop("n2")
+        assert_kept(cluster.start("n2"))
+        db.backup(tmp_path / "backup")
+    velocity.restore(tmp_path / "backup", tmp_path / "restored/n1")
+    with Cluster(tmp_path / "restored", 1, timeout=DEADLINE) as cluster:
+        assert_kept(cluster.nodes["n1"])
+        assert_kept(cluster.join("n2", "n1"))  # from a snapshot
 
 
 def test_concurrent_increments_are_exact(tmp_path):

@@ -4,6 +4,7 @@ import itertools
 import os
 import re
 import shutil
+import subprocess
 import sys
 from functools import partial
 
@@ -13,7 +14,9 @@ import velocity
 from support.cluster.deployment import Deployment, retried
 from support.cluster.load import under_load
 from support.cluster.scheduler.traffic import Traffic
+from support.native_order import PRICE
 from support.waiting import DEADLINE, eventually, repeat_until
+from velocity import BatchOperation, Compare
 from velocity.py.cluster.node.log_store import last_position
 
 OLD_PYTHON = os.environ.get("VELOCITY_OLD_PYTHON")
@@ -126,6 +129,57 @@ def test_an_upgrade_under_queue_traffic_is_rolled_back_halfway_and_then_complete
             traffic.start(sys.executable)
             traffic.wait_for_progress()
             traffic.finish()
+        for name in nodes.addresses:
+            assert not ALARM.search(nodes.log(name))
+
+
+def test_native_values_reach_old_collections_only_after_the_last_node(tmp_path):
+    fields, create = {"price": PRICE}, "; ".join([
+        "import sys, velocity",
+        "db = velocity.connect(sys.argv[1], timeout=60)",
+        "db.create_collection('orders', consistency='strong').put('a', {'price': '19.90'})",
+        "db.create_collection('notes', consistency='eventual')",
+        "db.queue('jobs').put(0)",
+    ])  # fmt: skip
+    missing, put = Compare("orders", "b", fields), BatchOperation("put", "orders", "b", {})
+    with Deployment(tmp_path) as nodes:
+        nodes.start(program=OLD)
+        subprocess.run(
+            [OLD_PYTHON, "-c", create, nodes.addresses["n1"]], check=True, timeout=DEADLINE
+        )
+        for name in "n1", "n2":
+            nodes.stop(name)
+            nodes.start(name)
+        with nodes.connect("n1") as db:
+            new = retried(
+                lambda: db.create_collection("new", consistency="strong", if_not_exists=True)
+            )
+            orders, notes, queue = db["orders"], db["notes"], db.queue("jobs")
+            new.put("a", fields)
+            for call in (
+                lambda: orders.put("b", fields),
+                lambda: orders.update("a", {"$min": fields}),
+                lambda: orders.update("a", {"$setOnInsert": fields}),
+                lambda: orders.compare_and_swap("b", fields, {}),
+                lambda: orders.migrate_types({}),
+                lambda: db.transact([missing], [], [put]),
+                lambda: db.batch(
+                    [BatchOperation("put", it, "b", fields) for it in ("new", "orders")]
+                ),
+                lambda: notes.put("a", fields),
+                lambda: queue.put(fields),
+            ):
+                with pytest.raises(velocity.VelocityError, match="migrate"):
+                    call()
+            nodes.wait_until_replicas_agree()
+            nodes.stop("n3")
+            nodes.start("n3")
+            eventually(lambda: {each.protocol for each in db.cluster.members()} == {5})
+            retried(lambda: new.put("b", {}))  # it is applied after that configuration
+            assert retried(lambda: orders.migrate_types({"price": "decimal"}))["a"] == fields
+            notes.put("a", fields)
+            assert queue.get(queue.put(fields)).body == fields
+        nodes.wait_until_replicas_agree()
         for name in nodes.addresses:
             assert not ALARM.search(nodes.log(name))
 

@@ -267,6 +267,8 @@ class CollectionBase:
     @property
     def _is_legacy(self) -> bool: ...
     @property
+    def _rejects_native(self) -> bool: ...
+    @property
     def name(self) -> str:
         """The collection's name."""
     @property
@@ -998,6 +1000,9 @@ def next_collection_number(engine: Engine) -> int:
 def skip_collection_numbers(engine: Engine, number: int) -> None:
     """Give the next collection a number of at least `number`."""
 
+def set_strict_legacy(engine: Engine, strict: bool) -> None:
+    """Set whether legacy queues and eventual collections reject native values, as the others do."""
+
 def check_memory(engine: Engine, size: int, headroom: bool = False) -> None:
     """Raise MemoryLimitError if `size` more bytes would exceed a soft max_memory."""
 
@@ -1494,6 +1499,7 @@ class RemoteNames:
         name: str,
         number: int,
         default: Default | None = None,
+        is_legacy: bool = False,
     ) -> None: ...
     get: Callable[..., FastPathCall]
     get_many: Callable[..., FastPathCall]

@@ -611,8 +611,6 @@ cdef object compile_operator = None
 
 
 def set_operator_compiler(compiler):
-    """Set the function that compiles the name and the argument of a document operator, with or
-    without native types, to a predicate.
-    """
+    """Set the function that compiles the name and the argument of a document operator."""
     global compile_operator
     compile_operator = compiler

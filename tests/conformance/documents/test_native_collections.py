@@ -15,33 +15,31 @@ from velocity import BatchOperation, Compare, SchemaError
 pytestmark = pytest.mark.needs("native_types")
 
 GIVEN = {"price": PRICE, "day": DAY, "share": Fraction(1, 3)}
-STORED = {
-    "orders": {"price": PRICE, "day": DAY, "share": "1/3"},
-    "users": {"price": "19.90", "day": "2026-03-01", "share": "1/3"},
-}
+STORED = {"price": PRICE, "day": DAY, "share": "1/3"}
 
 
 @pytest.fixture
 def converting(store):
-    """A database with `default=str`, and a collection of each kind."""
+    """A database with `default=str`, and a collection."""
     db = store.open(default=str)
     db.create_collection("orders")
-    db.create_collection("users")
     return db
 
 
-def test_only_an_explicit_option_conflicts_with_an_existing_collection(db, users):
-    create_orders(db)
-    for name, flag in ("orders", True), ("users", False):
-        assert db.create_collection(name, if_not_exists=True).native_types is flag
-        assert db.create_collection(name, if_not_exists=True, native_types=flag) is db[name]
-        with pytest.raises(SchemaError, match=f"already exists with native_types={flag}"):
-            db.create_collection(name, if_not_exists=True, native_types=not flag)
-    with pytest.raises(velocity.ConfigError, match="native_types must be"):
-        db.create_collection("jobs", native_types="yes")
+@pytest.fixture
+def users(db):
+    return db._create_legacy("users")
 
 
-def test_the_option_survives_changes_of_the_definition_and_a_restart(durable):
+def test_the_retired_option_has_no_effect(db, users):
+    assert db.create_collection("orders", native_types=True).native_types
+    assert not db.create_collection("users", if_not_exists=True, native_types=True).native_types
+    for value, message in (False, "Remove native_types=False"), ("yes", "native_types must be"):
+        with pytest.raises(velocity.ConfigError, match=message):
+            db.create_collection("jobs", native_types=value)
+
+
+def test_the_types_survive_changes_of_the_definition_and_a_restart(durable):
     orders = create_orders(durable.open())
     orders.drop_index(orders.create_index("at"))
     orders.evolve(velocity.Schema().add_field("price", "decimal", default=Decimal("0.00")))
@@ -55,21 +53,7 @@ def test_a_name_can_pass_between_both_kinds_of_collection(db):
     create_orders(db, "users")
     db.rename_collection("users", "orders")
     assert_orders(db["orders"])
-    assert not db.create_collection("users").native_types
-
-
-@pytest.mark.parametrize("value", [PRICE, DAY, ORDER["at"]], ids=repr)
-def test_a_collection_without_the_option_rejects_the_values(db, users, value):
-    orders, fields = create_orders(db), {"value": [value]}
-    users.put("a", {})
-    for write in (
-        lambda: users.put("a", fields),
-        lambda: users.update_where({}, {"$set": fields}),
-        lambda: db.batch([BatchOperation("put", name, "a", fields) for name in STORED]),
-    ):
-        with pytest.raises((SchemaError, velocity.QueryError), match="native_types"):
-            write()
-    assert users["a"].version == orders["a"].version == 1
+    assert not db._create_legacy("users").native_types
 
 
 @pytest.mark.parametrize("text", ["NaN", "sNaN", "-Infinity", "1" * 35, "1E+400"])
@@ -81,47 +65,36 @@ def test_an_invalid_decimal_is_rejected_and_not_converted(converting, text):
         converting.batch([BatchOperation("put", "orders", "a", fields)])
 
 
-@pytest.mark.parametrize("name", STORED)
-def test_default_sees_the_values_only_without_the_option(converting, name):
-    collection = converting[name]
-    collection.put("a", GIVEN)
-    collection.put_many([("b", GIVEN), ("c", {}), ("d", {})])
-    collection.update("c", {"$set": GIVEN})
-    collection.update_where({"_id": "d"}, GIVEN)
-    assert [each.fields for each in collection.find(GIVEN)] == [STORED[name]] * 4
-    assert len(list(collection.cursor(GIVEN))) == 4
-
-
-def test_default_follows_each_collection_of_a_batch(converting):
-    converting.batch(BatchOperation("put", name, "a", GIVEN) for name in STORED)
-    assert {name: converting[name]["a"].fields for name in STORED} == STORED
-    deletes = [BatchOperation("delete", name, filter=GIVEN) for name in STORED]
-    assert converting.batch(deletes) == [1, 1]
+def test_default_never_gets_the_values(converting):
+    orders = converting["orders"]
+    orders.put("a", GIVEN)
+    orders.put_many([("b", GIVEN), ("c", {}), ("d", {})])
+    orders.update("c", {"$set": GIVEN})
+    orders.update_where({"_id": "d"}, GIVEN)
+    converting.batch([BatchOperation("put", "orders", "e", GIVEN)])
+    assert [each.fields for each in orders.find(GIVEN)] == [STORED] * 5
+    assert len(list(orders.cursor(GIVEN))) == 5
+    stages = [{"$match": GIVEN}, {"$project": {"_id": 0}}]
+    pipeline = [*stages, {"$unionWith": {"coll": "orders", "pipeline": stages}}]
+    for run in orders.aggregate, orders.aggregate_cursor:
+        assert list(run(pipeline)) == [STORED] * 10
+    assert converting.batch([BatchOperation("delete", "orders", filter=GIVEN)]) == [5]
 
 
 @pytest.mark.needs("atomic", "queries_in_transactions")
-def test_default_follows_each_collection_of_a_transaction(converting):
+def test_default_never_gets_the_values_of_an_atomic_call(converting):
+    orders = converting["orders"]
     with converting.transaction() as tx:
-        for name in STORED:
-            tx.put(name, "a", GIVEN)
-            assert tx.count(name, GIVEN) == 1
-    conditions = [Compare(name, "a", GIVEN) for name in STORED]
-    conditions += [{"collection": name, "id": "a", "fields": GIVEN} for name in STORED]
-    converting.transact(conditions, [BatchOperation("put", name, "b", GIVEN) for name in STORED])
-    for name, stored in STORED.items():
-        assert converting[name].compare_and_swap("a", GIVEN, GIVEN)
-        assert converting[name].find_one_and_update(GIVEN, {"$set": GIVEN})
-        assert [each.fields for each in converting[name].scan()] == [stored, stored]
-
-
-@pytest.mark.parametrize("first, second", [("orders", "users"), ("users", "orders")])
-def test_default_follows_each_collection_of_a_pipeline(converting, first, second):
-    for name in STORED:
-        converting[name].put("a", GIVEN)
-    stages = [{"$match": GIVEN}, {"$project": {"_id": 0}}]
-    pipeline = [*stages, {"$unionWith": {"coll": second, "pipeline": stages}}]
-    for run in converting[first].aggregate, converting[first].aggregate_cursor:
-        assert list(run(pipeline)) == [STORED[first], STORED[second]]
+        tx.put("orders", "a", GIVEN)
+        assert tx.count("orders", GIVEN) == 1
+    conditions = [
+        Compare("orders", "a", GIVEN),
+        {"collection": "orders", "id": "a", "fields": GIVEN},
+    ]
+    converting.transact(conditions, [BatchOperation("put", "orders", "b", GIVEN)])
+    assert orders.compare_and_swap("a", GIVEN, GIVEN)
+    assert orders.find_one_and_update(GIVEN, {"$set": GIVEN})
+    assert [each.fields for each in orders.scan()] == [STORED, STORED]
 
 
 @pytest.mark.needs("watch")
@@ -135,9 +108,12 @@ def test_changes_have_the_values(db):
 
 @pytest.mark.needs("atomic")
 @pytest.mark.parametrize("default", [None, str])
-def test_a_queue_keeps_bodies_and_results(store, default):
+@pytest.mark.parametrize("is_legacy", [False, True], ids=["new", "legacy"])
+def test_a_queue_keeps_bodies_and_results(store, default, is_legacy):
     db = store.open(default=default)
     level = db.create_collection("users").consistency
+    if is_legacy:
+        db._create_legacy("jobs")
     queue = db.queue("jobs", lease=HOUR, keep=None, consistency=level)
     ids = [queue.put(ORDER), *queue.put_many([ORDER])]
     with db.transaction() as tx:
@@ -152,20 +128,48 @@ def test_a_queue_keeps_bodies_and_results(store, default):
     assert all(is_order(queue.get(id).result) for id in ids)
 
 
-@pytest.mark.needs("atomic")
-def test_a_queue_without_the_option_rejects_the_values(db):
-    with pytest.raises(SchemaError, match="native_types"):
-        db.queue("jobs").put(PRICE)
-    with pytest.raises(SchemaError, match="already exists with native_types=False"):
-        db.queue("jobs")
+@pytest.mark.needs("atomic", "all_permissions")
+def test_a_legacy_queue_keeps_the_values_without_a_migration(durable, tmp_path):
+    db = durable.open()
+    level = db._create_legacy("jobs").consistency
+    id = db.queue("jobs").put(ORDER)
+    db = durable.reopen()
+    jobs = db["jobs"]
+    jobs.update(id, {"$max": {"body.price": PRICE}})
+    assert jobs.count({"body.price": PRICE}) == 1 and not jobs.native_types
+    jobs.put(id, jobs[id].fields)
+    with velocity.open() as target:
+        velocity.copy(db, target, collections=["jobs"])
+        assert is_order(target.queue("jobs").claim().body)
+    if db.capabilities.backup:
+        db.backup(tmp_path / "backup")
+        velocity.restore(tmp_path / "backup", tmp_path / "restored")
+        with velocity.open(tmp_path / "restored") as restored:
+            assert is_order(restored.queue("jobs").claim().body)
+    assert is_order(db.queue("jobs", consistency=level).claim().body)
+    jobs.drop_index("queue_timers")  # so that it is no queue
+    with pytest.raises(SchemaError, match="migrate_types"):
+        jobs.update_where({}, ORDER)
+
+
+@pytest.mark.needs("atomic", "all_permissions", "lasting_handles", "synchronous_api")
+def test_a_copy_of_a_legacy_queue_keeps_the_values(db):
+    with velocity.open() as source:
+        source._create_legacy("jobs")
+        source.queue("jobs").put(ORDER)
+        velocity.copy(source, db)
+    assert is_order(db.queue("jobs").claim().body)
 
 
 @pytest.mark.needs("queue_rules")
-def test_a_schedule_keeps_its_body(db):
+@pytest.mark.parametrize("is_legacy", [False, True], ids=["new", "legacy"])
+def test_a_schedule_keeps_its_body(db, is_legacy):
+    if is_legacy:
+        db._create_legacy("jobs")
     queue = db.queue("jobs", lease=HOUR)
     for _ in range(2):
         queue.schedule("often", ORDER, every=0.1)
-    assert is_order(queue.claim(wait=DEADLINE).body) and db["jobs"].native_types
+    assert is_order(queue.claim(wait=DEADLINE).body)
 
 
 @pytest.mark.needs("synchronous_api")
@@ -176,7 +180,7 @@ def test_memoize_tells_equal_arguments_apart_and_keeps_results(converting):
     assert echo.cache_info()[:2] == (5, 5)
 
 
-def test_asyncio_has_the_option(store):
+def test_asyncio_keeps_the_values(store):
     async def run():
         async with store.open_async() as db:
             orders = await db.create_collection("orders")
@@ -189,7 +193,7 @@ def test_asyncio_has_the_option(store):
 
 
 @pytest.mark.needs("backup", "all_permissions")
-def test_a_backup_keeps_the_option(db, users, tmp_path):
+def test_a_backup_keeps_each_kind_of_collection(db, users, tmp_path):
     create_orders(db)
     db.backup(tmp_path / "backup")
     assert velocity.verify(tmp_path / "backup").ok
@@ -200,7 +204,7 @@ def test_a_backup_keeps_the_option(db, users, tmp_path):
 
 
 @pytest.mark.needs("all_permissions", "lasting_handles", "synchronous_api")
-def test_a_copy_keeps_the_option_in_both_directions(db, users):
+def test_a_copy_keeps_each_kind_in_both_directions(db, users):
     with velocity.open() as source, velocity.open() as target:
         create_orders(source, consistency=users.consistency)
         velocity.copy(source, db)
@@ -209,11 +213,7 @@ def test_a_copy_keeps_the_option_in_both_directions(db, users):
         assert not target["users"].native_types
 
 
-@pytest.mark.parametrize("default", [None, str])
-def test_a_numpy_time_follows_each_collection_of_a_batch(store, default):
+def test_a_numpy_time_is_a_naive_one(converting):
     given = {"at": pytest.importorskip("numpy").datetime64("2026-03-01T12:00")}
-    db = store.open(default=default)
-    orders, users = create_orders(db), db.create_collection("users")
-    db.batch([BatchOperation("put", name, "a", given) for name in STORED])
-    assert orders["a"]["at"].tzinfo is None and users["a"]["at"].tzinfo is not None
-    assert all(each.aggregate([{"$match": given}]) for each in (orders, users))
+    converting.batch([BatchOperation("put", "orders", "a", given)])
+    assert converting["orders"].aggregate([{"$match": given}])[0]["at"] == datetime(2026, 3, 1, 12)

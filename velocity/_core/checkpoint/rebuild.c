@@ -269,7 +269,7 @@ vel_status rebuild_catalog(recovery *r) {
         vel_status status = catalog_add(e, m->id, m->level, m->name, m->name_size, &c);
         if (!status && m->names_size) status = names_read(c->names, m->names, m->names_size);
         if (!status) status = catalog_init_metadata(c, m->metadata, m->metadata_size);
-        if (!status) catalog_adopt_types(c);
+        if (!status) catalog_adopt_types(e, c);
         if (status == VEL_E_CORRUPT)
             return vel_fail(r->error, status, 0, e->directory->path, 0,
                             "MANIFEST has corrupt field names for collection '%s'", c->name);

@@ -1,6 +1,8 @@
 /* catalog.c: see catalog.h. */
+#define _GNU_SOURCE  /* memmem */
 #include "db/catalog.h"
 
+#include "db/job_fields.h"
 #include "db/rules.h"
 #include "db/scan_marks.h"
 
@@ -225,8 +227,21 @@ vel_status catalog_metadata(vel_engine *e, const vel_collection *c, vel_buffer *
     return status;
 }
 
-void catalog_adopt_types(vel_collection *c) {
-    if (!metadata_is_legacy(c->metadata, c->metadata_size)) names_set_legacy(c->names, false);
+static bool metadata_has(const vel_collection *c, const char *name) {
+    return c->metadata && memmem(c->metadata, c->metadata_size, name, strlen(name));
+}
+
+/* An open needs this before any index is registered, so it searches their definitions. */
+bool catalog_is_queue(const vel_collection *c) {
+    return metadata_has(c, READY_INDEX) && metadata_has(c, TOPICS_INDEX) &&
+           metadata_has(c, TIMERS_INDEX);
+}
+
+void catalog_adopt_types(const vel_engine *e, vel_collection *c) {
+    bool rejects = metadata_is_legacy(c->metadata, c->metadata_size);
+    if (rejects && !atomic_get_relaxed(&e->strict_legacy))
+        rejects = !e->options.monotonic_stamps && !catalog_is_queue(c);
+    names_set_legacy(c->names, rejects);
 }
 
 vel_status catalog_init_metadata(vel_collection *c, const uint8_t *data, size_t size) {

@@ -171,6 +171,7 @@ struct vel_engine {
     vel_buffer old_names;     /* char *: from before renames; threads without a lock may use them */
     vel_collection **alive;   /* excluding dropped ones, in the same order */
     uint32_t alive_count, collection_count, collection_capacity, next_collection_id;
+    bool strict_legacy;       /* see catalog_adopt_types; atomic */
     vel_stamps stamps;
     vel_yielding yielding;
     vel_collection *first_in_batch;  /* the list of batch_seq.h; NULL between batches */

@@ -12,7 +12,9 @@
 
 /* These are also in py/api/queue/documents.py. */
 #define RESERVED_ID "_velocity/"  /* begins the id of each document that is not a job */
-#define READY_INDEX "queue_ready"  /* the name of an index that every queue has */
+#define READY_INDEX "queue_ready"  /* the names of the indexes that every queue has */
+#define TOPICS_INDEX "queue_topics"
+#define TIMERS_INDEX "queue_timers"
 #define SETTINGS_ID RESERVED_ID "settings"
 #define DUE_BLOCKED ((int64_t)9000000000000000000)  /* the `due` of a job that waits for its key */
 

@@ -1,5 +1,4 @@
 /* catalog_change.c: see catalog_change.h. */
-#define _GNU_SOURCE  /* memmem */
 #include "ddl/catalog_change.h"
 
 #include "db/catalog.h"
@@ -149,6 +148,16 @@ void catalog_unlock_manifest(vel_engine *e) {
     commit_lock_allow_suspension(&e->commit_lock);
 }
 
+void catalog_set_strict_legacy(vel_engine *e, bool strict) {
+    if (atomic_get_relaxed(&e->strict_legacy) == strict) return;
+    catalog_lock_manifest(e);
+    commit_lock_take(&e->commit_lock);
+    atomic_set_relaxed(&e->strict_legacy, strict);
+    for (uint32_t i = 0; i < e->alive_count; i++) catalog_adopt_types(e, e->alive[i]);
+    commit_lock_release(&e->commit_lock);
+    catalog_unlock_manifest(e);
+}
+
 vel_status catalog_store_locked(vel_engine *e, bool *in_place, vel_error *error) {
     return record_result(e, store(e, false, NULL, in_place, error), error);
 }
@@ -237,13 +246,11 @@ static vel_status store_collection(vel_engine *e, const vel_collection *c, bool 
     return status == VEL_NOT_FOUND ? store(e, false, NULL, in_place, error) : status;
 }
 
-/* An open sizes the reserve before any index is registered, so this searches their definitions. A
- * false match only enlarges the reserve. Replicas need none: their node has its own. */
+/* Replicas need no reserve: their node has its own. */
 bool catalog_detect_queue(vel_engine *e, const vel_collection *c) {
     if (!e->directory || e->options.deterministic) return false;
     commit_lock_take(&e->commit_lock);
-    bool is_first = !e->log.has_queue && c->metadata &&
-                    memmem(c->metadata, c->metadata_size, READY_INDEX, strlen(READY_INDEX));
+    bool is_first = !e->log.has_queue && catalog_is_queue(c);
     e->log.has_queue |= is_first;
     commit_lock_release(&e->commit_lock);
     return is_first;
@@ -267,7 +274,7 @@ static vel_status change_store(vel_engine *e, catalog_change *x, vel_error *erro
         if (in_place && store(e, false, NULL, NULL, &revert_error)) log_fail(&e->log, error);
     }
     if (e->directory) status = record_result(e, status, error);
-    if (!status) catalog_adopt_types(x->c);
+    if (!status) catalog_adopt_types(e, x->c);
     if (!status && catalog_detect_queue(e, x->c)) log_fit_reserve(&e->log, &e->commit_lock);
     catalog_unlock_manifest(e);
     return status;

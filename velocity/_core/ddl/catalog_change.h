@@ -35,6 +35,9 @@ void catalog_clear(vel_engine *e, vel_collection *c);
  * ends the collection's handles. */
 vel_status catalog_set_metadata(vel_engine *e, vel_collection *c, const uint8_t *data, size_t size,
                                 vel_error *error);
+/* Set whether every legacy collection rejects native values (catalog_adopt_types). Takes
+ * manifest_lock and commit_lock if that is a change. Without the GIL. */
+void catalog_set_strict_legacy(vel_engine *e, bool strict);
 /* Return true if `c` is the first queue, for which the caller must call log_fit_reserve. Takes
  * commit_lock. */
 bool catalog_detect_queue(vel_engine *e, const vel_collection *c);

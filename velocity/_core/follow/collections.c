@@ -27,7 +27,7 @@ static vel_status update_metadata(vel_follower *f, vel_collection *c,
     free(c->metadata);
     c->metadata = metadata;
     c->metadata_size = size;
-    catalog_adopt_types(c);
+    catalog_adopt_types(f->e, c);
     collection_metadata_changed(c);
     count_change(f);
     return VEL_OK;

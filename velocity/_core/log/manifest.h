@@ -79,7 +79,7 @@ typedef struct {
     uint32_t collection_count;
     manifest_segment *segments;
     uint32_t segment_count;
-    bool whole;  /* not stored: the format is the current one, with no entries, not even a torn one */
+    bool whole;  /* not stored: the format is current, with no entries, not even a torn one */
 } vel_manifest;
 
 /* Where the next entry is appended. Zeroed: appending is not possible, so the manifest must be

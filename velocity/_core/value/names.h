@@ -78,7 +78,7 @@ typedef struct vel_names {
 /* Whether "_id" has been one of the names. If not, no encoded document has such a field. */
 VEL_INLINE bool names_has_id(const vel_names *n) { return atomic_get_relaxed(&n->has_id); }
 
-/* Whether it belongs to a legacy collection, which rejects the native types (value.h). */
+/* Whether it rejects the native types (value.h), as most legacy collections do (db/catalog.h). */
 VEL_INLINE bool names_is_legacy(const vel_names *n) { return atomic_get_acquire(&n->is_legacy); }
 VEL_INLINE void names_set_legacy(vel_names *n, bool is_legacy) {
     atomic_set_release(&n->is_legacy, is_legacy);
@@ -86,8 +86,8 @@ VEL_INLINE void names_set_legacy(vel_names *n, bool is_legacy) {
 
 /* The end of each message about a value that such a dictionary rejects. */
 #define LEGACY_PROBLEM \
-    "the collection is of an earlier release, and stores no decimals, dates or naive datetimes. " \
-    "Convert it with migrate_types()"
+    "the collection stores no decimals, dates or naive datetimes. Convert the value, or convert " \
+    "a collection of an earlier release with migrate_types()"
 
 /* Returns NULL if out of memory. The caller frees the result with names_free. */
 vel_names *names_new(void);

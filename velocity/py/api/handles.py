@@ -97,6 +97,10 @@ class ProxyCollection(CollectionHandle):
         return self._inner._is_legacy
 
     @property
+    def _rejects_native(self) -> bool:
+        return self._inner._rejects_native
+
+    @property
     def _stale(self) -> bool:
         return self._inner._stale
 

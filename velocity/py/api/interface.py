@@ -24,6 +24,7 @@ from velocity.py.api.writes.attempts import Attempts
 from velocity.py.language.arguments import Sort, checked_filter
 from velocity.py.language.projections import Project, part_of, projection_of
 from velocity.py.language.workspace import UNBOUNDED
+from velocity.py.records.enums import Consistency
 
 if TYPE_CHECKING:
     from velocity._core.engine import Findings
@@ -70,6 +71,21 @@ class Handle(PymongoRemedies, ABC):
     def _is_legacy(self) -> bool:
         """Whether it lacks native types, as the collections of earlier releases may."""
         return True
+
+    @property
+    def _rejects_native(self) -> bool:
+        """Whether it is a legacy collection, except for a queue or a cluster's eventual one.
+
+        Those cannot be migrated, so they store native values. The answer may take a request.
+        """
+        if not self._is_legacy or not self._backend.capabilities.native_types:
+            return self._is_legacy
+        from velocity.py.api.definitions.definition import is_queue
+
+        collection = cast("Collection", self)
+        if collection.consistency is Consistency.EVENTUAL and self._backend.config.cluster:
+            return False
+        return not is_queue(collection.indexes)
 
     @property
     def _evicts(self) -> bool:
@@ -128,12 +144,12 @@ class Handle(PymongoRemedies, ABC):
 
         They would not equal the strings that it has in their place. The encoder checks documents.
         """
-        if self._is_legacy and has_native(operands):
+        if self._is_legacy and has_native(operands) and self._rejects_native:
             name = cast("Collection", self).name
             raise error(
-                f"collection {name!r} is of an earlier release, and stores no decimals, dates or "
-                "naive datetimes",
-                remedy="Convert it with migrate_types()",
+                f"collection {name!r} stores no decimals, dates or naive datetimes",
+                remedy="Convert the value, or convert a collection of an earlier release with "
+                "migrate_types()",
             )
         return operands
 

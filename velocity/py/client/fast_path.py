@@ -177,8 +177,8 @@ class FastPathCalls(FastPathClient):
         return cached
 
     def _new_names(self) -> RemoteNames:
-        collection = self._collection
-        return RemoteNames(collection.name, collection._number, self.backend.default)
+        collection, default = self._collection, self.backend.default
+        return RemoteNames(collection.name, collection._number, default, collection._rejects_native)
 
 
 def _lookup(name: str) -> bytes:

@@ -17,7 +17,7 @@ from velocity.py.backup.create import backup, open_backup
 from velocity.py.backup.restore import building
 from velocity.py.cluster.node.log_store import EngineLogStore
 from velocity.py.cluster.raft.members import APPLIED, MEMBERS, REPLICA_META, Members, is_internal
-from velocity.py.cluster.raft.versions import VERSION
+from velocity.py.cluster.raft.versions import NEWEST
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.config.settings import Config
 from velocity.py.embedded.backend import EmbeddedBackend
@@ -61,7 +61,7 @@ def bootstrap(
                     "the unique constraint from the schema"
                 )
         # In older versions, a restored cluster would repeat the sequence numbers of the lost one.
-        members = Members((cluster.node_id,), version=VERSION)
+        members = Members((cluster.node_id,), version=NEWEST)
         _copy(engine, config, target, levels, members)
     # After an interruption, only the copy shows which collections were to stay local.
     with closing(Engine(target, read_only=True, bounded=True)) as replica:
@@ -126,7 +126,7 @@ def _copy(
     with VelocityDB(Config(staging, storage_mode=config.storage_mode)) as replica:
         for name in replica.list_collections() - levels.keys():
             replica.drop_collection(name)
-        meta = replica.create_collection(REPLICA_META)
+        meta = replica._create_legacy(REPLICA_META)
         meta.put(MEMBERS, members.to_dict())
         clock = meta[MEMBERS]._stamp  # later than the stamp of every document
         meta.put(APPLIED, {"index": START_INDEX, "term": 0, "clock": clock, "calls": 0})

@@ -22,7 +22,7 @@ from velocity.py.cluster.node.log_store import (
 )
 from velocity.py.cluster.raft.log import RaftLog
 from velocity.py.cluster.raft.members import APPLIED, MEMBERS, REPLICA_META, Members, pack_members
-from velocity.py.cluster.raft.versions import VERSION
+from velocity.py.cluster.raft.versions import NEWEST
 from velocity.py.cluster.replay import open_stopped, replay
 from velocity.py.cluster.skipped import Skipped, Skipping
 from velocity.py.cluster.state.machine import DocumentStateMachine
@@ -67,7 +67,7 @@ def recover(directory: str, skipping: Skipping | None = None) -> Recovery:
             voters=(name,),
             info={name: {**old.info.get(name, {}), "directory": store.number}},
             cluster=secrets.randbits(62) + 1,
-            version=VERSION,  # whose sequence numbers depend on the cluster ID
+            version=NEWEST,  # whose sequence numbers depend on the cluster ID
             settings=old.settings,
             agreed=old.agreed,
         )

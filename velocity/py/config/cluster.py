@@ -7,6 +7,7 @@ from dataclasses import MISSING, dataclass, field, fields
 from typing import Any
 
 from velocity._core.errors import ConfigError
+from velocity._core.foreign import has_native
 from velocity._core.suggestions import similar
 from velocity.py.config.tls import TLSConfig, tls_setting
 from velocity.py.records.results import known_fields
@@ -110,6 +111,8 @@ class ClusterConfig:
             size = len(encoded({"metadata": dict(self.metadata)}))
         except (TypeError, ValueError) as error:
             raise ConfigError(f"cluster: invalid metadata: {error}") from None
+        if has_native(self.metadata):
+            raise ConfigError("cluster: metadata must have no decimals, dates or naive datetimes")
         if size > METADATA_MAX:
             raise ConfigError(
                 f"cluster: metadata must be at most {METADATA_MAX:,} bytes encoded, got {size:,}"

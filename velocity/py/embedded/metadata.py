@@ -46,9 +46,9 @@ def pack_definition(metadata: Metadata) -> bytes:
     return pack(metadata, FORMAT_WITH_RULES if QUEUE_RULES in metadata else FORMAT)
 
 
-def empty_definition(is_legacy: bool = False) -> bytes:
+def empty_definition() -> bytes:
     """Return the encoded metadata of a collection without a schema and indexes."""
-    return b"" if is_legacy else pack_definition({NATIVE_TYPES: True})
+    return pack_definition({NATIVE_TYPES: True})
 
 
 def is_legacy(data: bytes) -> bool:

@@ -48,6 +48,12 @@ class Stage:
     def __exit__(self, *_: object) -> None:
         self.engine.close()
 
+    def without_rules(self, name: str, definition: bytes) -> CollectionBase:
+        """Like `collection`, for one that only accepts the same types of values."""
+        self.engine.drop_collection(name)
+        self.engine.create_collection(name, 0, definition)
+        return CollectionBase(self.engine, name)
+
     def collection(
         self, name: str, definition: bytes = b"", records: Iterable[Record] = ()
     ) -> CollectionBase:
@@ -55,9 +61,7 @@ class Stage:
 
         The records are not checked against the schema. Their stamps become the current time.
         """
-        self.engine.drop_collection(name)
-        self.engine.create_collection(name, 0, definition)
-        collection = CollectionBase(self.engine, name)
+        collection = self.without_rules(name, definition)
         if definition:
             set_schema(collection, _compiled_schema(definition))
             create_indexes(collection, stored_indexes(collection))

@@ -92,12 +92,19 @@ def _checked(backend: StorageBackend, stage: Stage, ops: Iterable[Op]) -> list[O
         if collection._backend is not backend:
             raise SchemaError(f"collection {name!r} belongs to another database")
         if name not in staged:
-            staged[name] = stage.collection(name, empty_definition(collection._is_legacy))
+            staged[name] = stage.without_rules(name, _types_of(backend, collection))
         if fields is not None:
             fields = validated_fields(staged[name], id, fields, False)
         validate_ops(stage.engine, (kind, staged[name], id, fields, ttl, expected))
         batch.append((kind, collection, id, fields, ttl, expected))
     return batch
+
+
+def _types_of(backend: StorageBackend, collection: Collection) -> bytes:
+    """Return a definition that accepts the same types of values as a collection."""
+    if not collection._is_legacy:
+        return empty_definition()
+    return backend._recent_entry(collection).metadata if backend.capabilities.native_types else b""
 
 
 def _evaluate(

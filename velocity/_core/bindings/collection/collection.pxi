@@ -200,6 +200,11 @@ cdef class CollectionBase:
         return not self._number & NUMBER_NATIVE
 
     @property
+    def _rejects_native(self):
+        self._check()
+        return names_is_legacy(self.c.names)
+
+    @property
     def _level(self):
         return self.c.level
 

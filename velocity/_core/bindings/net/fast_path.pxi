@@ -105,10 +105,10 @@ cdef class RemoteNames:
     cdef uint32_t _name_tag
     cdef _SharedNames _names
 
-    def __init__(self, str name not None, uint32_t number, default=None):
+    def __init__(self, str name not None, uint32_t number, default=None, bint is_legacy=False):
         self.name, self.number, self.default = name, number, default
         self._name_tag = fast_path_name_tag(name.encode())
-        self._names = _SharedNames(not number & NUMBER_NATIVE)
+        self._names = _SharedNames(is_legacy)
 
     def get(self, id, default=None):
         return fast_path_call(self, VERB_GET, 0, 0, id, default, None)

@@ -8,6 +8,9 @@ cdef extern from "write/replica.h" nogil:
     void engine_set_applier(vel_engine *e, bint applying)
     void engine_set_clock(vel_engine *e, int64_t now)
 
+cdef extern from "ddl/catalog_change.h" nogil:
+    void catalog_set_strict_legacy(vel_engine *e, bint strict)
+
 cdef extern from "db/collection.h" nogil:
     ctypedef struct tracked_collection "vel_collection":
         bint tracked
@@ -91,6 +94,13 @@ def skip_collection_numbers(Engine engine not None, uint32_t number):
     engine._check(True)
     with nogil:
         replica_skip_ids(engine.e, number)
+
+
+def set_strict_legacy(Engine engine not None, bint strict):
+    """Set whether legacy queues and eventual collections reject native values, as the others do."""
+    engine._check(True)
+    with nogil:
+        catalog_set_strict_legacy(engine.e, strict)
 
 
 def check_memory(Engine engine not None, uint64_t size, bint headroom=False):

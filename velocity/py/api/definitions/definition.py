@@ -42,7 +42,6 @@ class Definition(NamedTuple):
     schema: Schema | None
     indexes: list[IndexInfo]  # including those that the schema implies
     has_queue_rules: bool
-    native_types: bool
 
     @classmethod
     def of(cls, collection: Collection) -> Definition:
@@ -53,7 +52,6 @@ class Definition(NamedTuple):
             schema=collection.schema,
             indexes=indexes,
             has_queue_rules=is_queue(indexes) and collection.get(SETTINGS) is not None,
-            native_types=collection.native_types,
         )
 
     @property

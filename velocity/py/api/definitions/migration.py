@@ -32,5 +32,6 @@ def reject_queue(collection: Collection) -> None:
     if is_queue(collection.indexes):
         raise ConfigError(
             f"cannot migrate {collection.name!r}, because it is a queue",
-            remedy="Drain it, drop it, and create it again",
+            remedy="It stores decimals, dates and naive datetimes without that, in a cluster once "
+            "all nodes are upgraded",
         )

@@ -10,7 +10,7 @@ from velocity.py.cluster.node.transport import PeerRejectedError
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.raft.placeholders import Settings, pack_settings
 from velocity.py.cluster.raft.settings import is_valid
-from velocity.py.cluster.raft.versions import SPEAKS, VERSION
+from velocity.py.cluster.raft.versions import NEWEST, SPEAKS, VERSION
 from velocity.py.config.cluster import ClusterConfig, Member
 from velocity.py.wire.addresses import address_of
 
@@ -78,10 +78,15 @@ class Peers:
                 f"node {name!r} runs a release before 0.4.0, which node {self.name!r} does not "
                 "support. Stop all nodes, upgrade them, and start them again"
             )
-        if oldest > VERSION:
+        if newest < (version := self._committed().version):
+            raise PeerRejectedError(
+                f"node {name!r} runs an earlier release, but the cluster of node {self.name!r} "
+                f"has reached protocol version {version}. Upgrade node {name!r}"
+            )
+        if oldest > NEWEST:
             raise PeerRejectedError(
                 f"node {name!r} requires cluster protocol version {oldest}, but node {self.name!r} "
-                f"supports only version {VERSION}. Upgrade node {self.name!r}"
+                f"supports none above {NEWEST}. Upgrade node {self.name!r}"
             )
 
     def check_hello(self, hello: Message) -> None:

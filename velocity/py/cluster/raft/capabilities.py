@@ -1,7 +1,7 @@
 """What each protocol version has changed in the meaning of a log entry.
 
-New entries have the newest version. The tail of a stored log may be older, and must give the
-results that were acknowledged.
+The tail of a stored log may have an older version, and must give the results that were
+acknowledged.
 """
 
 from typing import NamedTuple
@@ -25,3 +25,7 @@ QUEUE_OPERATIONS = Capability(3)
 CURRENT_QUEUE_RULES = Capability(4)  # earlier entries are applied with the rules of 0.3.0
 PORTABLE_SIZES = Capability(4)  # size limits count field names in full (write/size_limit.h)
 BOUNDED_STEPS = Capability(4)  # of index builds, schema changes and expiry (state/steps.py)
+
+# Legacy queues and eventual collections store native values, and the other legacy collections can
+# be migrated. Nodes of version 4 would evaluate those calls differently.
+ONE_VALUE_MODEL = Capability(5)

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from velocity.py.cluster.raft.placeholders import pack_settings, unpack_settings
-from velocity.py.cluster.raft.versions import VERSION
+from velocity.py.cluster.raft.versions import NEWEST, VERSION
 from velocity.py.wire.values import decoded, encoded
 
 CONFIGURATION = b"\x11"  # type byte of a configuration entry
@@ -52,8 +52,8 @@ class Members(NamedTuple):
 
     @property
     def is_established(self) -> bool:
-        """Whether a leader has recorded the cluster ID and the current protocol version."""
-        return bool(self.cluster) and self.version == VERSION
+        """Whether a leader has recorded the cluster ID and a supported protocol version."""
+        return bool(self.cluster) and self.version >= VERSION
 
     def to_dict(self) -> dict[str, Any]:
         """Return the stored form, which `from_dict` reads."""
@@ -95,6 +95,11 @@ class Members(NamedTuple):
     def with_info(self, name: str, info: Mapping[str, Any]) -> Members:
         """Return a copy in which `info` is merged into that of node `name`."""
         return self._replace(info={**self.info, name: {**self.info.get(name, {}), **info}})
+
+    def with_common_version(self) -> Members:
+        """Return a copy with the newest protocol version that all members have reported."""
+        common = min(self.info.get(name, {}).get("speaks", [VERSION])[-1] for name in self.all)
+        return self._replace(version=max(self.version, VERSION, min(common, NEWEST)))
 
     def without(self, *names: str) -> Members:
         voters, learners = (tuple(n for n in each if n not in names) for each in self[:2])

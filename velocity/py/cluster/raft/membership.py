@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, Any
 from velocity.py.cluster.raft.members import Members, pack_members
 from velocity.py.cluster.raft.messages import Kind, Message
 from velocity.py.cluster.raft.settings import settings_of, with_changes, with_settings
-from velocity.py.cluster.raft.versions import VERSION
 from velocity.py.records.enums import VOTERS_FEW, VOTERS_MANY
 
 if TYPE_CHECKING:
@@ -166,11 +165,11 @@ class Membership:
         if 0 <= now - self.last_check < c.timing.heartbeat and not is_urgent:
             return
         cluster = members.cluster or c.rng.getrandbits(62) + 1
-        updated = members._replace(cluster=cluster, version=VERSION)
+        updated = members._replace(cluster=cluster)
         for name in filter(self.node_info.get, members.all):
             if members.directory_of(name) in (None, self.node_info[name].get("directory")):
                 updated = updated.with_info(name, self.node_info[name])
-        updated = with_settings(members, updated)
+        updated = with_settings(members, updated.with_common_version())
         if updated != members:
             self._append_members(updated)
         else:

@@ -47,6 +47,7 @@ from velocity.py.cluster.state.collections import ReplicaCollection
 from velocity.py.cluster.state.failures import is_local
 from velocity.py.cluster.state.fences import count_fences, fenced_connections
 from velocity.py.cluster.state.history import History, Tip
+from velocity.py.cluster.state.legacy_gate import follow_members
 from velocity.py.cluster.state.migrations import MIGRATE
 from velocity.py.cluster.state.operations import RECORDS, Operations
 from velocity.py.cluster.state.queues import (
@@ -177,7 +178,8 @@ class Replica:
         db = self._open_engine()
         try:
             with _applying(db):
-                meta = direct(db.create_collection(REPLICA_META, if_not_exists=True))
+                # Entries name it by its number, which must be the same as in every earlier release.
+                meta = direct(db._create_legacy(REPLICA_META, if_not_exists=True))
                 if initial is not None and APPLIED not in meta:
                     first = {"index": initial[0], "term": 0, "clock": 1, "calls": 0}
                     with fixed_time(1):
@@ -225,6 +227,7 @@ class Replica:
         end = engine.stats()["sequence"], self._sequence, last_begun(at), self._numbering
         self.history.advance(Tip(db, meta, at["first"], *end))
         self.members: Members = Members.from_dict(meta[MEMBERS].fields)
+        follow_members(engine, self.members)
         self.applied: tuple[int, int] = at["index"], at["term"]
         self.is_discarded = DISCARDED in at
 
@@ -280,6 +283,7 @@ class Replica:
             )
             if members != self.members:
                 writes.append(("put", self._meta, MEMBERS, members.to_dict(), None, None))
+                follow_members(self.engine, members)
             with fixed_time(self._clock + 1):
                 frame = self.engine.apply_sequenced(writes)
         end = frame, self._sequence, self._sequence, self._numbering

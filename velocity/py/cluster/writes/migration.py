@@ -4,12 +4,13 @@ import secrets
 from collections.abc import Mapping
 from contextlib import suppress
 
-from velocity._core.errors import ConflictError, UnavailableError
+from velocity._core.errors import ConfigError, ConflictError, UnavailableError
 from velocity._core.waiting import steady_clock
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.definitions.migration import reject_queue
 from velocity.py.cluster.node.admission import admit
+from velocity.py.cluster.raft.capabilities import ONE_VALUE_MODEL
 from velocity.py.cluster.state.migrations import BEGIN, END, MIGRATE, STEP, SWAP
 from velocity.py.cluster.writes.proposer import Proposer, named
 from velocity.py.embedded.collection import direct
@@ -25,6 +26,11 @@ PAUSE = 5.0  # seconds for which writes go on waiting if this node fails
 def migrate(proposer: Proposer, collection: Collection, types: Mapping[str, str]) -> None:
     types = checked_types(types)
     reject_queue(collection)  # its read also brings the replica up to date
+    if collection._is_legacy and not ONE_VALUE_MODEL.is_in(proposer.node.replica.members.version):
+        raise ConfigError(
+            f"cannot migrate collection {collection.name!r} during a rolling upgrade",
+            remedy="Upgrade and start all nodes first",
+        )
 
     def is_needed(db: VelocityDB) -> bool:
         return Migration(direct(handle_of(db, *named(collection))), types).is_needed()

@@ -42,7 +42,7 @@ class Proposer:
 
     def __init__(self, node: Node, config: Config) -> None:
         self.node, self.config = node, config
-        self.validator = Validator()
+        self.validator = Validator(node)
         self._encode_op = call_encoder({}, config.default, MESSAGE_MAX)
 
     def close(self) -> None:

@@ -19,8 +19,11 @@ from velocity.py.api.transactions.batch import BRANCH_KINDS, WRITES, checked, ch
 from velocity.py.api.writes.bulk import id_and_fields, id_list
 from velocity.py.api.writes.dry_run import validate_ops
 from velocity.py.api.writes.swap import checked_swap
+from velocity.py.cluster.node.node import Node
+from velocity.py.cluster.raft.capabilities import ONE_VALUE_MODEL
 from velocity.py.config.settings import Config
 from velocity.py.embedded.backend import EmbeddedBackend
+from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.language.arguments import has_operators
 from velocity.py.language.operators.paths import LIST_FILL_MAX, list_position
 from velocity.py.language.updates import read_update
@@ -28,16 +31,17 @@ from velocity.py.records.enums import Consistency
 from velocity.py.records.results import CASRequest
 
 PADDING_MAX = 4 * LIST_FILL_MAX  # list items that one call may make every node allocate
-_ANY = "any"  # a valid name and id
+_ANY, _LEGACY = "any", "legacy"  # valid names and ids
 
 
 class Validator:
     """Thread-safe. Each check takes the arguments of its method, and yields writes to encode."""
 
-    def __init__(self) -> None:
-        self._backend = EmbeddedBackend(Config())
+    def __init__(self, node: Node) -> None:
+        self._node, self._backend = node, EmbeddedBackend(Config())
         self._backend.create_native_collection(_ANY, None, None, True)
-        self._empty = self._backend.local_collection(_ANY)
+        self._backend.create_collection(_LEGACY, None, None)
+        self._native, self._legacy = map(self._backend.local_collection, (_ANY, _LEGACY))
         self._checks: dict[str, Callable[..., Iterable[Op]]] = {
             **dict.fromkeys(("put", "insert", "replace"), self._put),
             **dict.fromkeys(("put_many", "insert_many"), self._put_many),
@@ -59,6 +63,12 @@ class Validator:
 
     def close(self) -> None:
         self._backend.close()
+
+    @property
+    def _empty(self) -> EmbeddedCollection:
+        """Native values fail the checks while a node may evaluate calls with them differently."""
+        is_upgraded = ONE_VALUE_MODEL.is_in(self._node.replica.members.version)
+        return self._native if is_upgraded else self._legacy
 
     def accepts(self, method: str, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bool:
         """Whether the arguments of a deterministic write are valid and need no conversion."""

@@ -81,8 +81,7 @@ class _Backup:
         self._progress(self._count)
 
     def _add(self, definition: Definition) -> None:
-        metadata = empty_definition(definition.is_legacy)
-        self._stage.add(definition.number, definition.name, definition.level, metadata)
+        self._stage.add(definition.number, definition.name, definition.level, empty_definition())
 
     def _checkpoint(self) -> _Checkpoint:
         definitions = self._definitions()

@@ -56,7 +56,7 @@ class Translation(NamedTuple):
     exact: bool
 
 
-# Translates the argument of $expr for a collection with or without native types.
+# Translates the argument of $expr.
 Condition = Callable[[Any], tuple[Stored, bool]]
 
 

@@ -7,7 +7,6 @@ from typing import Any
 from velocity._core.engine import CollectionBase, detect_fork, validated_fields
 from velocity._core.errors import SchemaError
 from velocity._core.foreign import Default
-from velocity.py.embedded.metadata import empty_definition
 from velocity.py.external.pending import PENDING, packed_definition
 from velocity.py.external.stage import Stage
 from velocity.py.mongodb.definitions.definition import Definition
@@ -35,7 +34,7 @@ class Rules:
         self._engine = stage.engine
         self._whole = stage.collection(f"{prefix}-whole", packed_definition(metadata))
         self._part = stage.collection(f"{prefix}-part", packed_definition(metadata | loose))
-        self._any = stage.collection(f"{prefix}-any", empty_definition(definition.is_legacy))
+        self._any = stage.without_rules(f"{prefix}-any", definition.metadata)
 
     def document(self, id: str, fields: Any, defaults: bool = True) -> dict[str, Any]:
         """Return a complete document as it would be stored. Raises SchemaError."""
