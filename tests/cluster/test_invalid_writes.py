@@ -118,7 +118,7 @@ def applied(cluster):
 
 
 def reset(db, level):
-    if list(db) != ["c"] or db["c"].indexes or db["c"].schema or db["c"].native_types:
+    if list(db) != ["c"] or db["c"].indexes or db["c"].schema:
         for name in db:
             db.drop_collection(name)
         db.create_collection("c", consistency=level)

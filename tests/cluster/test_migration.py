@@ -104,10 +104,8 @@ def test_every_node_and_client_sees_the_migration(tmp_path, types):
                 old.put("z", {"net": "1"})
             assert is_migrated(db, types)
         with pytest.raises(velocity.ConsistencyError, match="eventual"):
-            client.create_collection("loose", consistency="eventual").migrate_types(types)
-        assert (
-            client.create_collection("own", consistency="local").migrate_types(types).native_types
-        )
+            client._create_legacy("loose", consistency="eventual").migrate_types(types)
+        assert client._create_legacy("own", consistency="local").migrate_types(types).native_types
         cluster.agree()
 
 

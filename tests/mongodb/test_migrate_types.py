@@ -23,7 +23,7 @@ with_and_without_copy = pytest.mark.parametrize("types", [TYPES, {}], ids=["copy
 
 
 def filled(db, name="orders"):
-    orders = db.create_collection(name, {"fields": {"net": {"type": "string", "unique": True}}})
+    orders = db._create_legacy(name, {"fields": {"net": {"type": "string", "unique": True}}})
     orders.put("a", {"net": "19.90"}, ttl=3600)
     orders.put("b", {"net": "5"})
     return orders
@@ -139,7 +139,7 @@ def test_the_replaced_collection_never_reads_as_empty(db, other, monkeypatch):
 
 
 def test_a_write_that_is_delayed_across_the_copy_is_not_acknowledged(db, other, monkeypatch):
-    orders, run = db.create_collection("orders"), ddl._run
+    orders, run = db._create_legacy("orders"), ddl._run
     orders.put("a", {"net": "1"})
     old, insert = other["orders"], pymongo.collection.Collection.insert_one
     arrived, dropped = threading.Event(), threading.Event()

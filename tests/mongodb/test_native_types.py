@@ -45,7 +45,7 @@ def is_misread(number):
 
 
 def test_the_stored_form(db, orders):
-    db.create_collection("legacy")
+    db._create_legacy("legacy")
     orders.put("a", ORDER)
     assert repr(orders["a"].to_dict()) == repr(ORDER)
     stored = orders._source.documents.find_one()
@@ -54,7 +54,7 @@ def test_the_stored_form(db, orders):
     assert stored["_v"]["z"] == {"day": [1], "mixed": [0, 7_200_000_000, 1, 0, 1]}
     entries = db._backend.connection.collection(CATALOG).find()
     assert {each["name"]: each["format"] for each in entries} == {"orders": 2, "legacy": 1}
-    with pytest.raises(velocity.SchemaError, match="native_types"):
+    with pytest.raises(velocity.SchemaError, match="migrate_types"):
         db["legacy"].put("a", ORDER)
 
 

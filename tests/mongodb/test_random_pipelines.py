@@ -35,7 +35,7 @@ def orders(request):
         for name, new, count in (("customers", make.customer, 6), ("orders", make.order, 30)):
             documents = [(f"{name[0]}{n}", new()) for n in range(count)]
             for each in (own, db):
-                each.create_collection(name, native_types=native_types, shard=shard)
+                (each.create_collection if native_types else each._create_legacy)(name, shard=shard)
                 unchecked(each[name].put_many, documents)
             db[name].put(f"{name[0]}{count}", new(), ttl=1e-6)
         yield own["orders"], db["orders"], RandomReports(SEED + shard, native_types)
@@ -91,5 +91,5 @@ def test_conditions_have_the_matches_of_the_embedded_engine(orders):
             continue
         assert {each.id for each in theirs.find(filter)} == {each.id for each in wanted}, filter
         assert theirs.count(filter) == len(wanted), filter
-        translated += bool(translate_condition(filter["$expr"], ours.native_types)[0])
+        translated += bool(translate_condition(filter["$expr"])[0])
     assert translated > 0.4 * CASES

@@ -34,7 +34,7 @@ def check_filter(ours, theirs, make, tally) -> None:
     if not isinstance(expected, str):
         assert theirs.count(filter) == len(expected), filter
         tally["filters"] += 1
-        tally["exact"] += translate_filter(filter, ours.native_types).exact
+        tally["exact"] += translate_filter(filter).exact
         tally["selective"] += 0 < len(expected) < len(ours)
 
 
@@ -99,7 +99,8 @@ def test_results_equal_those_of_the_embedded_engine(db, indexes, native_types):
     make = RandomQueries(SEED + len(indexes), native_types)
     with velocity.open() as embedded:
         ours, theirs = (
-            each.create_collection("things", native_types=native_types) for each in (embedded, db)
+            (each.create_collection if native_types else each._create_legacy)("things")
+            for each in (embedded, db)
         )
         for fields in indexes:
             ours.create_index(fields)

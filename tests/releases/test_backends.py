@@ -8,6 +8,7 @@ import velocity
 from support.releases.archives import each_store
 from support.releases.databases import ExpectedDatabase
 from support.releases.file_backend import FileBackend
+from support.releases.legacy import check_native_values
 from support.waiting import DEADLINE
 from velocity.backend import register_backend
 
@@ -57,6 +58,7 @@ def check_database(url, manifest):
         expected.check_and_write(db)
     with velocity.connect(url, timeout=DEADLINE) as db:
         expected.check_and_compact(db)
+        check_native_values(db)
 
 
 @each_store("storage backend")

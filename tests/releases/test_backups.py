@@ -5,6 +5,7 @@ import pytest
 import velocity
 from support.releases.archives import each_store
 from support.releases.databases import QUEUE_CHECKS, ExpectedDatabase
+from support.releases.legacy import check_native_values
 
 pytestmark = pytest.mark.slow
 
@@ -33,3 +34,4 @@ def test_an_incremental_backup_continues_the_chain(archive, tmp_path):
     velocity.restore([*chain, tmp_path / "new.vdb"], tmp_path / "restored")
     with velocity.open(tmp_path / "restored") as db:
         expected.check_contents(db)
+        check_native_values(db)

@@ -8,6 +8,7 @@ import velocity
 from support.cluster.clusters import free_ports
 from support.releases.archives import each_store
 from support.releases.databases import QUEUE_CHECKS, ExpectedDatabase, verify
+from support.releases.legacy import check_native_values
 from support.releases.manifests import row_of, state_of
 from support.waiting import DEADLINE, eventually
 
@@ -79,10 +80,14 @@ def check_contents(nodes, expected, manifest):
     )
 
 
-def check_replicas_and_queues(nodes, manifest):
-    """Check that the checksums agree, and that queues continue on n3, which was lagging."""
+def check_checksums(nodes):
     cluster = nodes["n1"].cluster
     eventually(lambda: [each.status for each in cluster.check()] == ["ok"] * 3, every=0.05)
+
+
+def check_replicas_and_queues(nodes, manifest):
+    """Check that the checksums agree, and that queues continue on n3, which was lagging."""
+    check_checksums(nodes)
     for node, db in nodes.items():
         for name, value in manifest.get("cluster settings", {}).items():
             unset = (name, value) == ("replication_factor", 3)  # the default of that release
@@ -149,5 +154,9 @@ def test_cluster_is_intact_and_writable(archive, expected):
         check_contents(nodes, expected, manifest)
     with running(archive) as nodes:
         check_contents(nodes, expected, manifest)
+        wait_for_each(nodes, lambda db: 5 in {each.protocol for each in db.cluster.members()})
+        nodes["n2"].create_collection("later", consistency="strong")  # applied after that
+        check_native_values(nodes["n2"])
+        check_checksums(nodes)
     for node in nodes:
         verify(path / node)

@@ -3,8 +3,10 @@
 import pytest
 
 import velocity
+from support.native_order import ORDER, is_order
 from support.releases import queue_rules, queues
 from support.releases.archives import FOREVER, each_store
+from support.releases.legacy import check_native_values
 
 pytestmark = pytest.mark.slow
 
@@ -20,7 +22,12 @@ def test_jobs_and_locks_continue(archive):
         counts = db.queue(queues.NAME).counts()
         db.compact()
     with velocity.open(path, storage_mode="memory-first") as db:
-        assert db.queue(queues.NAME).counts() == counts
+        queue = db.queue(queues.NAME)
+        assert queue.counts() == counts
+        id = queue.put(ORDER, topic="native")
+        job = queue.claim(topics=["native"])
+        assert job.id == id and is_order(job.body) and job.done(ORDER)
+        check_native_values(db)
 
 
 @each_store("queue rules")

@@ -19,7 +19,7 @@ either_way = pytest.mark.parametrize("types", [TYPES, {}], ids=["copy", "flag"])
 
 
 def test_values_change_and_everything_else_stays(db):
-    old = db.create_collection("orders")
+    old = db._create_legacy("orders")
     old.put("a", {"lines": [{"net": "19.90"}, {"net": 0.1}, {"net": None}, {}]}, ttl=3600)
     old.update("a", {"due": "2026-03-01", "at": "2026-03-01T08:30:00", "note": "1.5"})
     old.put("b", {})
@@ -40,7 +40,7 @@ def test_values_change_and_everything_else_stays(db):
 @pytest.mark.needs("unique_indexes")
 def test_the_schema_and_the_indexes_are_converted(db):
     schema = Schema().add_field("net", "string", default="0.00")
-    old = db.create_collection("orders", schema.add_field("due", "string", unique=True))
+    old = db._create_legacy("orders", schema.add_field("due", "string", unique=True))
     old.create_index("code", unique=True, where={"net": {"$gt": "9"}}, name="large")
     old.put("a", {"net": "10", "code": 1, "due": "2026-03-01"})
     new = old.migrate_types({"net": "decimal", "due": "date"})
@@ -58,7 +58,7 @@ def test_the_schema_and_the_indexes_are_converted(db):
 @pytest.mark.needs("search")
 def test_full_text_search_goes_on(db, types):
     pytest.importorskip("tantivy")
-    old = db.create_collection("orders", Schema().add_field("note", "string", fulltext=True))
+    old = db._create_legacy("orders", Schema().add_field("note", "string", fulltext=True))
     old.put("a", {"note": "red chairs", "net": "1"})
     assert len(old.search("chairs")) == 1
     new = old.migrate_types(types)
@@ -87,6 +87,7 @@ def test_a_failure_changes_nothing(db, net, error):
 @either_way
 @pytest.mark.needs("sole_writer", "all_permissions")
 def test_old_handles_raise(db, types):
+    db._create_legacy("c")
     subject = Subject(db, "c")
     subject.c.drop_index(next(iter(INDEXES)))  # so that it is no queue
     subject.c.migrate_types(types)
@@ -197,12 +198,16 @@ class Part:
 def test_a_model_supplies_the_paths(db):
     inner = Part({"eur": Decimal("10.50")}, date(2026, 3, 1), datetime.now(UTC))
     whole = Part({}, parts=[Part({}, parts=[inner])])
-    old = db.create_collection("parts", type=Part)
-    old.put("a", whole)
+    stored = {"prices": {"eur": "10.50"}, "due": "2026-03-01", "sold": inner.sold, "parts": []}
+    for _ in range(2):
+        stored = {"prices": {}, "due": None, "sold": None, "parts": [stored]}
+    db._create_legacy("parts").put("a", stored)
+    old = db.collection("parts", type=Part)
+    assert old.get("a") == whole
     new = old.migrate_types()
     new.put("b", whole)
     assert new.get("a") == whole and new.untyped["a"].fields == new.untyped["b"].fields
     assert new.count({"parts.parts.prices.eur": {"$gt": 9}}) == 2
-    with pytest.raises(NotFoundError), db.transaction() as tx:
-        old.in_transaction(tx).put("c", whole)
+    with pytest.raises(NotFoundError):
+        old.put("c", Part({}))
     assert new.get("c") is None

@@ -69,7 +69,7 @@ def test_torn_manifest_entry_is_truncated(durable, tmp_path):
 
 
 def test_format_1_manifest_is_upgraded(durable, tmp_path):
-    """Opening for writing upgrades the manifest to format 2, which older versions reject."""
+    """Opening for writing upgrades the manifest to format 3, which older versions reject."""
     shutil.rmtree(tmp_path / "old", ignore_errors=True)
     shutil.unpack_archive(golden.ARCHIVE, tmp_path / "old")
     for manifest in (tmp_path / "old").rglob("MANIFEST"):
@@ -78,7 +78,7 @@ def test_format_1_manifest_is_upgraded(durable, tmp_path):
             expected = {name: contents(db[name]) for name in db.list_collections()}
         assert manifest.read_bytes()[8] == 1
         with velocity.open(manifest.parent, storage_mode=durable.mode) as db:
-            assert manifest.read_bytes()[8] == 2
+            assert manifest.read_bytes()[8] == 3
             assert {name: contents(db[name]) for name in db.list_collections()} == expected
         listed = storage.manifest_load(manifest.parent)["segments"]
         assert all(a["first"] < b["first"] for a, b in zip(listed, listed[1:], strict=False))

@@ -10,6 +10,7 @@ import pytest
 
 import velocity
 from support.releases import memoized, queue_rules, queue_slots, queues
+from support.releases.legacy import check_native_values
 from support.releases.manifests import decode, definition_in, fingerprint, row_of, rows_in, state_of
 from support.waiting import DEADLINE
 from velocity import Collection, VelocityDB
@@ -154,6 +155,7 @@ class ExpectedDatabase:
         self.check_contents(db)
         self.check_queries(db)
         assert db.health().ok
+        check_native_values(db)
 
     def _check_removed(self, db: VelocityDB) -> None:
         for name in self.manifest.get("absent", ()):

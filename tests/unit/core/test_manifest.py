@@ -270,7 +270,6 @@ def test_every_truncation_is_rejected_even_with_a_valid_checksum():
         (b"", 0, "truncated"),
         (seal(python_payload(SMALL), magic=b"VELMANI2"), 0, "magic"),
         (seal(python_payload(SMALL), version=4), 8, "newer format version"),
-        (seal(python_payload(SMALL), version=3), 8, "checksum mismatch"),
         (seal(python_payload(SMALL), version=0), 8, "version is unknown"),
         (
             seal(python_payload(SMALL, version=1), version=1) + b"\0",

@@ -163,6 +163,10 @@ def test_invalid_header_is_rejected(data, why):
     assert caught.value.offset == 0
 
 
+def test_format_2_has_the_current_layout():
+    assert read_header(python_header(HEADER, version=2)) == HEADER
+
+
 def test_format_1_has_no_address():
     header = HEADER | {"first": 0}
     assert read_header(python_header(header, version=1)) == header

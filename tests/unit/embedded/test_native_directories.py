@@ -19,7 +19,7 @@ def test_a_read_only_handle_follows_the_first_native_collection(tmp_path):
 def test_an_incremental_backup_adds_the_first_native_collection(tmp_path):
     files = [tmp_path / name for name in "abc"]
     with velocity.open(tmp_path / "data") as db:
-        db.create_collection("users").put("a", {})
+        db._create_legacy("users").put("a", {})
         db.backup(files[0])
         orders = create_orders(db)
         db.backup(files[1], since=files[0])
@@ -32,15 +32,15 @@ def test_an_incremental_backup_adds_the_first_native_collection(tmp_path):
 
 
 @pytest.mark.parametrize("has_manifest", [True, False])
-def test_a_repair_keeps_the_option(tmp_path, has_manifest):
+def test_a_repair_keeps_the_types(tmp_path, has_manifest):
     with velocity.open(tmp_path / "data") as db:
         create_orders(db)
-        db.create_collection("users").put("a", {"n": 1})
+        db._create_legacy("users").put("a", {"n": 1})
     if not has_manifest:
         (tmp_path / "data/MANIFEST").write_bytes(b"corrupt")
     velocity.repair(tmp_path / "data", tmp_path / "repaired")
     assert velocity.verify(tmp_path / "repaired").ok
     with velocity.open(tmp_path / "repaired") as db:
         orders, users = map(db.collection, db)
-        assert orders.native_types and not users.native_types
+        assert orders.native_types and users.native_types is not has_manifest  # like a new one
         assert is_order(orders.find_one({"price": PRICE}))
