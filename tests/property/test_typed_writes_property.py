@@ -302,6 +302,10 @@ def test_many_models(library, tmp_path):
         run(library, seed, tmp_path)
 
 
+# msgspec drops extra items, and takes the variables of a class that is not generic for Any.
+UNSUPPORTED = {"msgspec": ["extra_items", "variable_default", "variable_constraints"]}
+
+
 def model_with(library, hint):
     """Return a class with the field `x`, or None if the library does not support its hint."""
     if library == "dataclass":
@@ -321,7 +325,7 @@ def model_with(library, hint):
 
 def run_hint(library, seed):
     rng = random.Random(seed)
-    hint, valid, invalid = random_form(rng)
+    hint, valid, invalid = random_form(rng, UNSUPPORTED.get(library, ()))
     if (model := model_with(library, hint)) is None:
         return
     is_ours = library in ("dataclass", "TypedDict")  # otherwise the library decides what is valid
@@ -350,7 +354,7 @@ def run_hint(library, seed):
                     assert is_valid and classes_of(typed["a"]) == classes_of(instance), hint
 
 
-@pytest.mark.parametrize("library", ["dataclass", "TypedDict"])
+@pytest.mark.parametrize("library", ["dataclass", "TypedDict", "msgspec"])
 @pytest.mark.parametrize("seeds", [range(25), pytest.param(range(25, 300), marks=pytest.mark.slow)])
 def test_values_of_any_hint_read_back_equal_or_are_rejected(library, seeds):
     for seed in seeds:

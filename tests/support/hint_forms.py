@@ -197,9 +197,9 @@ _WRAPPERS = [
 ]
 
 
-def random_form(rng):
+def random_form(rng, without=()):
     """Return one of FORMS within up to three containers, generic classes and aliases."""
-    form = FORMS[rng.choice(sorted(FORMS.keys() - {"final"}))]  # which cannot be nested
+    form = FORMS[rng.choice(sorted(FORMS.keys() - {"final", *without}))]  # Final cannot be nested
     for around, wrap in rng.choices(_WRAPPERS, k=rng.randrange(4)):
         form = Form(around(form.hint), [*map(wrap, form.valid)], [*map(wrap, form.invalid)])
     return form

@@ -150,6 +150,15 @@ def test_pydantic_and_msgspec_decide_on_the_hints_of_their_models(db):
     assert typed.count({"model.data.a": 1, "model.own.0.0": 1, "struct.item": TOKEN}) == 1
 
 
+def test_a_struct_uses_the_default_of_its_type_parameter(db):
+    class Slot[T = Key](pytest.importorskip("msgspec").Struct):
+        item: T
+
+    slots = db.create_collection("c", type=Slot)
+    slots["a"] = Slot(TOKEN)
+    assert slots["a"] == Slot(TOKEN)
+
+
 def test_paths_lead_through_aliases_and_type_arguments(db):
     model = make_dataclass("Model", [("box", Box[Money]), ("json", Json)])
     typed = db.create_collection("c", type=model)

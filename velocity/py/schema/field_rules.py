@@ -1,7 +1,7 @@
 """FieldRule: the values that a model's field accepts, and its default."""
 
 import dataclasses
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import MISSING
 from datetime import datetime
 from functools import cache, cached_property, lru_cache, partial
@@ -158,11 +158,14 @@ class FieldRule:
 OUTPUT_ONLY = FieldRule(Any, None, None, False, "pydantic")
 
 
+def rule_of(model: Any) -> FieldRule:
+    """Return the rule of a model's documents. The model may have type arguments."""
+    return (_document_rule if hints.key_of(model) is model else _document_rule.__wrapped__)(model)
+
+
+@lru_cache(maxsize=512)
 def _document_rule(model: Any) -> FieldRule:
     return FieldRule(model, value_reader(model), MISSING, True, "standard")
-
-
-rule_of: Callable[[Any], FieldRule] = lru_cache(maxsize=512)(_document_rule)
 
 
 def _library_of(kind: Any) -> str | None:
@@ -246,10 +249,16 @@ def _others(member: Any, is_separable: bool) -> Iterator[tuple[str, FieldRule]]:
 
             default = None if default is msgspec.UNSET else default
             if is_separable and name != model.__struct_config__.tag_field:
-                read = partial(msgspec.convert, type=hint)
+                read = partial(_by_both, _on_first_use(hint), partial(msgspec.convert, type=hint))
         elif is_separable:
             read = _on_first_use(hint)
         yield name, FieldRule(hint, read, default, True, library)
+
+
+def _by_both(own: Reader, of_msgspec: Reader, value: Any) -> Any:
+    """A Struct is read with either, and msgspec does not check the items of a custom class."""
+    own(value)
+    return of_msgspec(value)
 
 
 def _on_first_use(hint: Any) -> Reader:

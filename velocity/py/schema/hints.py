@@ -142,8 +142,8 @@ def entry_hints(member: Any) -> tuple[Any, Any] | None:
         return None
     implied = (Any, int if issubclass(kind, collections.Counter) else Any)
     given = _container_arguments(member) or ()
-    keys, values, *_ = (*given, *implied[len(given) :])
-    return keys, values
+    found = (*given, *implied[len(given) :])
+    return found[0], found[1]
 
 
 def is_typed_dict(member: Any) -> bool:
@@ -166,6 +166,12 @@ def field_hint(member: Any, name: str) -> Any:
 def field_names(member: Any) -> list[str]:
     """Return the keys of a TypedDict."""
     return list(get_annotations(class_of(member), format=Format.FORWARDREF))
+
+
+def implies_arguments(kind: type) -> bool:
+    """Whether a type parameter of a class has a default or constraints."""
+    variables = [each for each in getattr(kind, "__parameters__", ()) if type(each) is TypeVar]
+    return any(each.has_default() or each.__constraints__ for each in variables)
 
 
 def required_keys(member: Any) -> set[str]:
@@ -241,7 +247,7 @@ def _parts(hint: Any) -> tuple[Any, ...] | None:
     if _is_alias(alias := origin or hint):
         return (_Scope(alias, arguments).bind(alias.__value__),)
     if isinstance(hint, ForwardRef):
-        scope = _Scope(hint.__owner__)
+        scope = _Scope(hint.__owner__)  # type: ignore[attr-defined]
         return (scope.bind(scope.evaluate(hint), frozenset([hint.__forward_arg__])),)
     if isinstance(hint, TypeVar):
         return (_implied(hint),)
@@ -259,7 +265,7 @@ def _is_alias(hint: Any) -> bool:
     return type(hint).__name__ == "TypeAliasType"  # typing_extensions may have its own
 
 
-def _implied(variable: TypeVar) -> Any:
+def _implied(variable: Any) -> Any:
     """Return the hint that a type variable stands for if it has no argument."""
     if variable.has_default():
         return variable.__default__

@@ -60,7 +60,7 @@ def reader_of[T](model: type[T]) -> Callable[[Mapping[str, Any]], T]:
         )
     readers = _Readers()
     reader = readers.complete(model, is_strict=True)
-    if all(map(_is_plain_struct, readers.models)):
+    if _is_plain_struct(hints.class_of(found[0])) and all(map(_msgspec_reads, readers.classes)):
         import msgspec
 
         return WithArgument(msgspec.convert, model)  # five times as fast
@@ -78,6 +78,15 @@ def value_reader(hint: Any) -> Reader:
 def _is_model(kind: Any) -> bool:
     has_fields = dataclasses.is_dataclass(kind) or hasattr(kind, "__struct_fields__")
     return has_fields or is_pydantic(kind) or hints.is_typed_dict(kind)
+
+
+def _msgspec_reads(kind: type) -> bool:
+    """Whether msgspec.convert builds a class from its stored form, as our own reader does."""
+    from msgspec.inspect import CustomType, type_info
+
+    if _is_model(kind):
+        return _is_plain_struct(kind) and not hints.implies_arguments(kind)  # it would use Any
+    return hints.is_named_tuple(kind) or not isinstance(type_info(kind), CustomType)
 
 
 def _is_plain_struct(model: Any) -> bool:
@@ -107,11 +116,11 @@ class _Readers:
     The readers of a class's fields are built after its own, because types may be recursive.
 
     Attributes:
-        models: The model classes that have a reader.
+        classes: The classes that have a reader.
     """
 
     def __init__(self) -> None:
-        self.models: list[Any] = []
+        self.classes: set[type] = set()
         self._known: dict[Hashable, Reader] = {}
         self._tags: dict[Hashable, Reader] = {}
         self._pending: list[tuple[Any, str, Any, dict[str, Reader], bool]] = []
@@ -158,6 +167,8 @@ class _Readers:
             reader = self._new(member)
             if reader is None and self._is_strict:
                 raise _UnsupportedError(member)
+            if reader is not None and (kind := hints.class_of(member)):
+                self.classes.add(kind)
             known[key] = reader or _unchanged
         return known[key]
 
@@ -168,7 +179,6 @@ class _Readers:
         if kind is None:
             return _literal(values) if (values := hints.literal_values(member)) else None
         if _is_model(kind):
-            self.models.append(kind)
             return self._of_model(member, kind)
         if issubclass(kind, Enum):
             return kind  # type: ignore[no-any-return]
