@@ -47,17 +47,8 @@ ROWS = st.lists(
 )
 
 
-def plain(row):
-    """Convert integral decimals to int and other decimals to float."""
-    return {
-        name: (int(value) if value == int(value) else float(value))
-        if isinstance(value, Decimal)
-        else value
-        for name, value in row.items()
-    }
-
-
 @pytest.mark.slow
+@pytest.mark.needs("native_types")
 @settings(deadline=None)
 @given(rows=ROWS, cut=st.integers(0, 3), chunk=st.integers(1, 4))
 def test_rows_are_stored_like_put(rows, cut, chunk, db):
@@ -67,7 +58,7 @@ def test_rows_are_stored_like_put(rows, cut, chunk, db):
     table = pa.Table.from_pylist([{"_id": f"d{n}", **row} for n, row in enumerate(rows)], types)
     table = pa.Table.from_batches(table.to_batches(max_chunksize=chunk), types).slice(cut)
     put, came = emptied(db, "put"), emptied(db, "came")
-    put.put_many((f"d{n}", plain(row)) for n, row in enumerate(rows) if n >= cut)
+    put.put_many((f"d{n}", row) for n, row in enumerate(rows) if n >= cut)
     assert came.put_arrow(table) == len(put)
     assert [(d.id, d.fields) for d in came.scan()] == [(d.id, d.fields) for d in put.scan()]
 
@@ -96,11 +87,12 @@ def test_dictionary_columns_and_integer_ids(c):
     assert c["a"].fields == {"h": 1.5}
 
 
+@pytest.mark.needs("native_types")
 @pytest.mark.parametrize("kind", [pa.date32(), pa.date64()], ids=str)
-def test_dates_are_stored_as_strings(c, kind):
+def test_dates_become_strings_only_as_ids(c, kind):
     dates = [dt.date.min, dt.date(1969, 12, 31), dt.date(2024, 2, 29), dt.date.max]
     c.put_arrow(pa.table({"day": pa.array(dates, kind)}), "day")
-    assert [(d.id, d["day"]) for d in c.scan()] == [(str(day), str(day)) for day in dates]
+    assert [(d.id, d["day"]) for d in c.scan()] == [(str(day), day) for day in dates]
 
 
 def test_uuids_are_stored_as_strings(c):
@@ -138,10 +130,6 @@ WRONG = {
         {"_id": ["a"], "d": pa.array([2_932_897], pa.date32())},
         "row 1, column 'd': dates must be in the years 1 to 9999",
     ),
-    "no zone": (
-        {"_id": ["a"], "d": [dt.datetime(2024, 1, 1)]},
-        "column 'd': the timestamps have no time zone. Pass one, such as timezone=",
-    ),
     "no ids": ({"id": ["a"]}, "id column '_id' does not exist.* id_field"),
     "a null id": (
         {"_id": [*map(str, range(5000)), None]},
@@ -153,8 +141,8 @@ WRONG = {
         "row 1, column 'n': integers must be at most",
     ),
     "too many digits": (
-        {"_id": ["a"], "n": [Decimal("123456789012345.6789")]},
-        "row 1, column 'n': a decimal has more digits",
+        {"_id": ["a"], "n": [Decimal("1" * 35)]},
+        "row 1, column 'n': .*34",
     ),
     "too long": (
         {"_id": ["a"], "n": ["x" * (17 << 20)]},

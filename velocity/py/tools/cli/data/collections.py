@@ -27,7 +27,7 @@ def add_commands(commands: Any) -> None:
         "convert a collection to native decimals and dates",
         ["migrate-types -d shop -c orders lines.net=decimal due=date"],
         "The change is atomic, and writes to the collection wait for it. Running programs must "
-        "then get new handles of the collection. Without paths, only native types are turned on.",
+        "then get new handles of the collection. Without paths, no value is converted.",
     )
     add_database(parser)
     add_collection(parser)
