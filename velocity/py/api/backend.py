@@ -572,6 +572,23 @@ class Backend(Protocol):
         return None
 
 
+def create_collection(
+    backend: Backend,
+    name: str,
+    schema: Schema | None,
+    level: Consistency | None,
+    shard: bool = True,
+    is_legacy: bool = False,
+) -> bool:
+    """Return False if it exists. A backend without native types has only legacy collections."""
+    if backend.capabilities.native_types and not is_legacy:
+        return backend.create_native_collection(name, schema, level, shard)
+    if schema is not None:
+        schema._reject_native_fields()
+    create = backend.create_collection if shard else backend.create_unsharded_collection
+    return create(name, schema, level)
+
+
 def backend_for_config(config: Config) -> Backend:
     """Open the database that the settings describe."""
     if config.cluster is not None:

@@ -30,10 +30,9 @@ from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.limits import within
 from velocity._core.suggestions import similar
 from velocity._core.usage import advisory
-from velocity.py.api.backend import Backend, Capabilities, backend_for_config
+from velocity.py.api.backend import Backend, Capabilities, backend_for_config, create_collection
 from velocity.py.api.checks.usage import note_schema
 from velocity.py.api.collection import Collection
-from velocity.py.api.definitions.creation import create_collection
 from velocity.py.api.handles import CollectionEntries, ProxyCollection, Tracer
 from velocity.py.api.memoized.decorator import memoize
 from velocity.py.api.methods import METHODS, Call, Method, Timeout, intercepted

@@ -105,7 +105,8 @@ class CollectionDefinition(QueryExecutor):
         Raises:
             SchemaError: A value cannot be converted without loss. Nothing was changed.
             UniqueError: Converted values collide in a unique index. Nothing was changed.
-            ConfigError: The collection is a queue, or the backend does not support native types.
+            ConfigError: The collection is a queue, the backend does not support native types, or
+                a node of the cluster has not been upgraded.
             ConsistencyError: It is an eventual collection of a cluster.
         """
         from velocity.py.api.definitions.migration import migrate_types

@@ -22,7 +22,7 @@ from velocity._core.engine import is_output, pipeline_shape, unshared
 from velocity._core.errors import MemoryLimitError, NotFoundError, QueryError, VelocityError
 from velocity._core.limits import Limits, budget, held_list
 from velocity._core.usage import unchecked
-from velocity.py.api.definitions.creation import create_collection
+from velocity.py.api.backend import create_collection
 from velocity.py.api.reads.pipeline_operands import check_operands
 from velocity.py.language.aggregate.equality_join import INDEX_LOOKUP_COST
 from velocity.py.language.aggregate.group import Group, SortByCount
