@@ -65,7 +65,7 @@ def counted(command, node):
     """Return the counter in the result of a command."""
     file = node.parent / "out.jsonl"
     if command == "export":
-        return json.loads(file.read_text())["fields"]["n"]
+        return json.loads(file.read_text().splitlines()[-1])["fields"]["n"]
     if command == "backup":
         velocity.restore(file, node := node.parent / "restored")
     with velocity.open(node) as db:

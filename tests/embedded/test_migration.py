@@ -81,7 +81,7 @@ def test_a_concurrent_change_of_the_schema_is_kept(db):
 def test_a_concurrent_drop_or_rename_wins(db, name):
     with pytest.raises(NotFoundError), halfway(db):
         db.rename_collection("orders", name) if name else db.drop_collection("orders")
-        db.create_collection("orders")
+        db._create_legacy("orders")
     assert not db["orders"].native_types and not engine_of(db).list_collections(copies=True)
 
 

@@ -117,6 +117,7 @@ def test_an_upgrade_under_queue_traffic_is_rolled_back_halfway_and_then_complete
             db.create_collection("ballast", consistency="strong")
             db.create_collection("notes", consistency="eventual")
             traffic.start(OLD_PYTHON)
+            traffic.wait_for_progress()  # it raises if it loses the race to create the locks
             traffic.start(sys.executable)
             traffic.wait_for_progress()
 
