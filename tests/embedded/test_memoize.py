@@ -101,14 +101,6 @@ def test_wrapper_has_the_functions_metadata_and_cache_methods(db):
     assert load.cache_info()._asdict() == {"hits": 0, "misses": 0, "maxsize": None, "currsize": 0}
 
 
-def test_cached_and_fresh_results_are_equal(db):
-    @db.memoize
-    def pair():
-        return (1, None)
-
-    assert pair() == pair() == [1, None]
-
-
 def test_none_is_cached_but_exceptions_are_not(db):
     calls = Counter()
 
@@ -299,19 +291,9 @@ def test_results_in_a_named_collection_survive_reopening(tmp_path):
             assert len(made) == calls
 
 
-def test_uncacheable_results_and_functions(db):
-    @db.memoize
-    def thing():
-        return object()
-
-    @db.memoize
-    def large():
-        return bytes(5 << 20)
-
-    with pytest.raises(SchemaError, match=r"cannot cache the result of .*thing: .*object"):
-        thing()
-    assert len(large()) == 5 << 20
-    assert large.cache_info().currsize == 0
+def test_invalid_arguments_raise_at_the_decoration(db):
+    with pytest.raises(SchemaError, match="ttl"):
+        db.memoize(ttl=-1)(abs)
     with pytest.raises(TypeError, match="generator"):
         db.memoize(lambda: (yield))
     with pytest.raises(TypeError, match="a function"):
@@ -327,35 +309,3 @@ def test_stats_count_each_call_once(db):
         == (double.cache_info().hits, double.cache_info().misses)
         == (1, 3)
     )
-
-
-@dataclass
-class Price:
-    amount: Decimal
-
-
-@pytest.mark.parametrize("native_types", [False, True])
-def test_typed_results(native_types):
-    with velocity.open(native_types=native_types) as db:
-        db.create_collection("c").put("(1,)", {"result": "of another type"})
-
-        @db.memoize(collection="c", type=list[Price] | None)
-        def prices(count):
-            return [Price(Decimal("19.90"))] * count or None
-
-        @db.memoize(type=Price)
-        async def price(amount):
-            return Price(amount)
-
-        assert [prices(n) for n in (1, 0, 1, 0)] == [[Price(Decimal("19.90"))], None] * 2
-        assert prices.cache_info()[:2] == (2, 2)
-        assert run_async(price(2)) == run_async(price(2)) == Price(Decimal(2))
-        with pytest.raises(SchemaError, match="cannot cache the result"):
-            run_async(price("free"))
-
-
-def test_model_that_would_become_a_dict_raises(db):
-    prices = db.memoize(collection="prices")(lambda: {"tea": [Price(2)]})
-    with pytest.raises(SchemaError, match="Price would be returned as a dict.*type="):
-        prices()
-    assert not db["prices"]

@@ -158,7 +158,7 @@ def test_the_id_of_a_result_is_stable():
     exec("def price(article, currency='EUR', day=None): return 3", namespace)
     with velocity.open() as db:
         db.memoize(namespace["price"], collection="results")("tea")
-        assert list(db["results"]) == ["fca6fabd238890cc98af05db:('tea',)"]
+        assert list(db["results"]) == ["fca6fabd238890cc98af05db/2:('tea',)"]
 
 
 SCRIPT = """

@@ -57,7 +57,9 @@ def square(n: int) -> int:
 
 
 def check_functions(db: velocity.VelocityDB) -> None:
-    """Check that each function finds its own result. The stored ids depend on their names."""
+    """Check that results whose types were never verified are misses."""
+    stored = set(db["shared"])
     cached = [db.memoize(collection="shared")(function) for function in (double, square)]
     assert [function(5) for function in cached] == [10, 25]
-    assert [function.cache_info().misses for function in cached] == [0, 0]
+    assert [function.cache_info().misses for function in cached] == [1, 1]
+    db["shared"].delete_many(set(db["shared"]) - stored)

@@ -37,7 +37,11 @@ def memoize(
 
     Use it as a decorator, with or without arguments. If several threads or tasks call the function
     with the same arguments concurrently, one computes the result and the others wait for it.
-    Results must be values that a document can store. Exceptions are not cached.
+    Exceptions are not cached.
+
+    A cached result equals the function's own and has its type. Models, enums and named tuples
+    require the function's return annotation, or `type`. A result that cannot be stored is returned
+    without being cached, and causes a `UsageWarning`.
 
     Args:
         function: The function to decorate. Generator functions are not supported.
@@ -47,9 +51,8 @@ def memoize(
             collection, and each has its own results.
         key: A function that builds the cache key from the call's arguments. By default, the key
             consists of all arguments, which must be picklable.
-        type: The function's return type, such as a model, `list[Model]` or `Model | None`. Results
-            are then stored as in a typed collection, and one that is not valid is computed again.
-            Without it, a result that contains a model raises `SchemaError`.
+        type: The type of the results, such as `list[Model]`, in place of the return annotation. A
+            cached result that is not valid for it is computed again.
 
     Returns:
         The decorated function, which also has `cache_info` and `cache_clear`.

@@ -1,7 +1,8 @@
 """The functions that db.memoize returns. Each caches its results in a collection.
 
 On a miss, one caller computes the result. Concurrent callers with the same arguments wait for that
-computation and then look the result up again.
+computation and then look the result up again. If it could not be stored, each computes its own. A
+failure of the cache is a warning, and never fails a call.
 
 In a named collection, the id of a result is the function's tag followed by the id of the arguments.
 """
@@ -12,6 +13,7 @@ import functools
 import inspect
 import os
 import pickle
+import re
 import threading
 import weakref
 from collections.abc import Callable, Coroutine
@@ -19,21 +21,21 @@ from concurrent.futures import Future
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
-from velocity._core.codec import Codec
 from velocity._core.engine import WouldBlock, without_commit_wait
 from velocity._core.errors import (
     ConfigError,
     DuplicateKeyError,
-    MemoryLimitError,
-    SchemaError,
+    PermissionDeniedError,
+    ReadOnlyError,
     VelocityError,
 )
-from velocity._core.foreign import TimeToLive, plain
-from velocity._core.usage import unchecked
+from velocity._core.foreign import TimeToLive
+from velocity._core.usage import unchecked, warn_application
 from velocity.py.api.memoized import CacheInfo
+from velocity.py.api.memoized.fidelity import UnstorableError
+from velocity.py.api.memoized.forms import Forms
 from velocity.py.api.memoized.identity import functions_of
 from velocity.py.api.memoized.ids import id_of
-from velocity.py.api.memoized.models import reject_models, result_binding, stored_result
 from velocity.py.api.writes.attempts import ATTEMPTS_MAX
 from velocity.py.runtime.threads import native_lock
 
@@ -41,9 +43,10 @@ if TYPE_CHECKING:
     from velocity.py.api.database import VelocityDB
 
 
-_RESULT = "result"  # the field that holds the result
-_DONE: Future[None] = Future()
-_DONE.set_result(None)
+_FORMAT = 2  # in the ids. The results of format 1 may have lost their types
+_PARTICULARS = re.compile(r".*: |, got .*|\d+", re.DOTALL)  # of a message, such as an id or a size
+_DONE: Future[bool] = Future()
+_DONE.set_result(False)
 
 
 class Memoized[**P, R](Protocol):
@@ -62,7 +65,7 @@ class Memoized[**P, R](Protocol):
 
 class _Computation(NamedTuple):
     owner: object  # the thread or task that computes the result
-    done: Future[None]
+    done: Future[bool]  # whether it has returned a result that could not be stored
     pid: int
 
 
@@ -83,18 +86,20 @@ class _ResultCache:
             self.name = f"{function.__module__}.{self.name}"
         self.ttl = ttl
         self.key = key
-        binding = None if hint is None else result_binding(_RESULT, hint, db._backend.default)
+        self.forms = Forms(function, hint)
         self.results = _collection_for(db, self.name, collection)
-        self.binding = binding and binding.for_collection(self.results)
+        if ttl is not None:  # an invalid one raises here, because a call only warns
+            db._backend.validate(("put", self.results, "ttl", {}, ttl, None))
         self.prefix = ""
         if collection is not None:
             self.functions = functions_of(db, collection)
             self.identity = self.functions.add(function)
-            self.prefix = f"{self.identity.tag}:"
+            self.prefix = f"{self.identity.tag}/{_FORMAT}:"
         self.hits = self.misses = 0
         self.ended = 0  # computations that have ended
         self.lock = native_lock()  # protects `pending` and the counters
         self.pending: dict[str, _Computation] = {}
+        self.reported: set[object] = set()  # the causes of its warnings
 
     def id_of(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> str:
         if self.key is not None:
@@ -113,27 +118,14 @@ class _ResultCache:
         if document is None:
             return []
         try:
-            result = self._result(id, document)
-        except SchemaError:  # it was stored for another type
+            result = self.forms.result_of(document)
+        except Exception:  # it was stored for another type
             return []
         with self.lock:
             self.hits += 1
         return [result]
 
-    def _result(self, id: str, fields: Any) -> Any:
-        if self.binding is None:
-            return fields[_RESULT]
-        return self.binding.read(self.results.name, id, 1, dict(fields)).result
-
-    def _fields(self, id: str, result: Any) -> Any:
-        if self.binding is not None:
-            return stored_result(self.binding, self.results.name, id, result)
-        fields = plain({_RESULT: result}, self.results._backend.default)
-        if fields[_RESULT] is not result:
-            reject_models(result)
-        return fields
-
-    def begin_computation(self, id: str, ended: int, owner: object) -> Future[None] | None:
+    def begin_computation(self, id: str, ended: int, owner: object) -> Future[bool] | None:
         """Start computing a result, or return a future to wait for before looking it up again.
 
         If this returns None, the caller must compute the result and call end_computation. `ended`
@@ -150,31 +142,39 @@ class _ResultCache:
             if self.ended != ended:
                 return _DONE
             self.pending[id] = _Computation(owner, Future(), os.getpid())
-            self.misses += 1
             return None
 
     def count_miss(self) -> None:
-        """Count a call that computes its result unannounced, because its turn did not come."""
         with self.lock:
             self.misses += 1
 
-    def end_computation(self, id: str) -> None:
+    def end_computation(self, id: str, failure: Exception | None) -> None:
         with self.lock:
             done = self.pending.pop(id).done
             self.ended += 1
-        done.set_result(None)
+        done.set_result(failure is not None)
 
-    def store(self, id: str, result: Any) -> Any:
-        """Store a result. Return it as later calls will see it, without a read in stats()."""
+    def store(self, id: str, result: Any) -> Exception | None:
+        """Store a result, or return the error that has prevented it."""
         try:
-            fields = self._fields(id, result)
+            fields = self.forms.fields_of(result)
             unchecked(self.results.put, self.prefix + id, fields, ttl=self.ttl)
-        except MemoryLimitError:
-            return result  # too large to cache
-        except SchemaError as error:
-            raise SchemaError(f"cannot cache the result of {self.name}: {error}") from None
-        codec = Codec()
-        return self._result(id, codec.decode(codec.encode(fields)))
+        except Exception as error:  # also of the result's own methods
+            return error
+        return None
+
+    def warn(self, failure: Exception) -> None:
+        """Warn once for each cause."""
+        cause: object = type(failure)
+        if isinstance(failure, UnstorableError):
+            cause = failure.kind
+        elif isinstance(failure, VelocityError):
+            cause = failure.code, _PARTICULARS.sub("", failure.problem)
+        with self.lock:
+            is_new = cause not in self.reported
+            self.reported.add(cause)
+        if is_new:
+            warn_application(f"cannot cache the result of {self.name}: {failure}")
 
     def info(self) -> CacheInfo:
         size = len(self.results)
@@ -189,7 +189,12 @@ class _ResultCache:
 
 def _collection_for(db: VelocityDB, name: str, collection: str | None) -> Any:
     if collection is not None:
-        return db.create_collection(collection, if_not_exists=True)
+        try:
+            return db.create_collection(collection, if_not_exists=True)
+        except ReadOnlyError, PermissionDeniedError:
+            if collection not in db.list_collections():
+                raise
+            return db[collection]
     if db.capabilities.writes_may_wait:
         raise ConfigError(
             f"memoize requires a collection name for {name}, because this database keeps the "
@@ -207,21 +212,29 @@ def _call(cache: _ResultCache, function: Callable[..., Any]) -> Callable[..., An
     @functools.wraps(function)
     def call(*args: Any, **kwargs: Any) -> Any:
         id = cache.id_of(args, kwargs)
-        for _ in range(ATTEMPTS_MAX):
-            ended = cache.ended
-            if found := cache.found(id):
-                return found[0]
-            done = cache.begin_computation(id, ended, threading.get_ident())
-            if done is None:
-                break
-            done.result()
-        else:
-            cache.count_miss()
-            return cache.store(id, function(*args, **kwargs))
+        failure: Exception | None = None
+        is_announced = False
         try:
-            return cache.store(id, function(*args, **kwargs))
+            for _ in range(ATTEMPTS_MAX):
+                ended = cache.ended
+                if found := cache.found(id):
+                    return found[0]
+                done = cache.begin_computation(id, ended, threading.get_ident())
+                is_announced = done is None
+                if done is None or done.result():
+                    break
+        except VelocityError as error:  # a write would wait for another timeout
+            failure = error
+        try:
+            cache.count_miss()
+            result = function(*args, **kwargs)
+            failure = failure or cache.store(id, result)
         finally:
-            cache.end_computation(id)
+            if is_announced:
+                cache.end_computation(id, failure)
+        if failure is not None:
+            cache.warn(failure)
+        return result
 
     return call
 
@@ -232,7 +245,7 @@ def _coroutine(
     import asyncio  # deferred: slow to import, and already loaded if there are coroutines
 
     async def run(call: Callable[..., Any], *args: Any) -> Any:
-        if not may_wait and cache.results._backend.default is None:  # it may consume an iterator
+        if not may_wait:
             with suppress(WouldBlock):
                 return without_commit_wait(call, *args)
         return await asyncio.to_thread(call, *args)
@@ -240,22 +253,30 @@ def _coroutine(
     @functools.wraps(function)
     async def call(*args: Any, **kwargs: Any) -> Any:
         id = cache.id_of(args, kwargs)
-        for _ in range(ATTEMPTS_MAX):
-            ended = cache.ended
-            if found := await run(cache.found, id):
-                return found[0]
-            done = cache.begin_computation(id, ended, asyncio.current_task())
-            if done is None:
-                break
-            # Shielded, so that cancelling one waiter does not cancel the shared future.
-            await asyncio.shield(asyncio.wrap_future(done))
-        else:
-            cache.count_miss()
-            return await run(cache.store, id, await function(*args, **kwargs))
+        failure: Exception | None = None
+        is_announced = False
         try:
-            return await run(cache.store, id, await function(*args, **kwargs))
+            for _ in range(ATTEMPTS_MAX):
+                ended = cache.ended
+                if found := await run(cache.found, id):
+                    return found[0]
+                done = cache.begin_computation(id, ended, asyncio.current_task())
+                is_announced = done is None
+                # Shielded, so that cancelling one waiter does not cancel the shared future.
+                if done is None or await asyncio.shield(asyncio.wrap_future(done)):
+                    break
+        except VelocityError as error:
+            failure = error
+        try:
+            cache.count_miss()
+            result = await function(*args, **kwargs)
+            failure = failure or await run(cache.store, id, result)
         finally:
-            cache.end_computation(id)
+            if is_announced:
+                cache.end_computation(id, failure)
+        if failure is not None:
+            cache.warn(failure)
+        return result
 
     return call
 

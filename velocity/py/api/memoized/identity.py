@@ -75,7 +75,7 @@ class Identity:
 
     def _describe_instance(self, instance: object, depth: int) -> object:
         is_class = isinstance(instance, type)
-        attributes = {} if is_class else _attributes(instance)
+        attributes = {} if is_class else attributes_of(instance)
         values = [(name, self._describe(attributes[name], depth)) for name in sorted(attributes)]
         return self._describe(instance, depth), values
 
@@ -143,7 +143,7 @@ def _first_content(container: _Reference) -> str | None:
     return _content(container.value)
 
 
-def _attributes(instance: object) -> dict[str, object]:
+def attributes_of(instance: object) -> dict[str, object]:
     """Return the values in an object's `__dict__` and `__slots__`."""
     attributes = dict(getattr(instance, "__dict__", {}))
     for base in type(instance).__mro__:

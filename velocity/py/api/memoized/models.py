@@ -1,37 +1,37 @@
-"""The results of memoized functions that are instances of models."""
+"""Converts the results of a memoized function by their type, as a typed collection does."""
 
 import dataclasses
-from collections.abc import Mapping
+import functools
+import inspect
+from annotationlib import Format
+from collections.abc import Callable
 from typing import Any
 
-from velocity._core.errors import SchemaError
-from velocity._core.foreign import CONTAINERS_MAX, Default, fields_of
+from velocity.py.schema.binding import Binding, binding_of
+from velocity.py.schema.validated import Declarations
 
 
-def result_binding(field: str, hint: Any, default: Default | None) -> Any:
-    """Return a binding for documents whose only field has this type."""
-    from velocity.py.schema.binding import binding_of  # deferred: slow to import
+class ResultType:
+    """Raises SchemaError if the hint is unsupported. `module` has the names in its strings."""
 
-    model = dataclasses.make_dataclass("result", [(field, hint)])
-    return binding_of(model, (None, None, None), default)
+    def __init__(self, hint: Any, module: str | None) -> None:
+        model = dataclasses.make_dataclass("result", [("result", hint)], module=module)
+        self._binding: Binding[Any] = binding_of(model, (None, None, None), None)
+
+    def stored(self, result: Any) -> Any:
+        binding = self._binding
+        fields = binding.fields("memoize", "", binding.model(result), Declarations(), new=True)
+        return fields["result"]
+
+    def read(self, stored: Any) -> Any:
+        return self._binding.read("memoize", "", 1, {"result": stored}).result
 
 
-def stored_result(binding: Any, collection: str, id: str, result: Any) -> Any:
-    """Return the fields to store for a result. Raises SchemaError."""
-    from velocity.py.schema.validated import Declarations
-
-    return binding.fields(collection, id, binding.model(result), Declarations(), new=True)
-
-
-def reject_models(result: Any) -> None:
-    """Raise SchemaError if a result has an instance that would be returned as a dict."""
-    values = [result]
-    for value in values:  # grows during the loop
-        if isinstance(value, (Mapping, list, tuple)):
-            if len(values) < CONTAINERS_MAX:
-                values += value.values() if isinstance(value, Mapping) else value
-        elif fields_of(value) is not None:
-            raise SchemaError(
-                f"its {type(value).__name__} would be returned as a dict",
-                remedy="Pass the function's return type to memoize as type=",
-            )
+def annotated_type(function: Callable[..., Any]) -> ResultType | None:
+    """Return the type of a function's return annotation, if it has one."""
+    hint = inspect.signature(function, annotation_format=Format.FORWARDREF).return_annotation
+    if hint is inspect.Signature.empty:
+        return None
+    while isinstance(function := inspect.unwrap(function), functools.partial):
+        function = function.func
+    return ResultType(hint, getattr(function, "__module__", None))
