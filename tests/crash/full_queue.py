@@ -3,7 +3,6 @@
 test_full_disk.py runs this script in a process that has the file system to itself.
 """
 
-import errno
 import os
 import random
 import shutil
@@ -155,10 +154,12 @@ def exhausted(mode: str) -> None:
         db.queue("jobs").configure(keep=HOUR)
         fill_queue(db, 10, 15_000)
         fill_disk()
-        with pytest.raises(velocity.StorageError) as refusal:
-            for number in count():
-                db.queue("jobs").claim().done(body(number + 10_000, SEGMENT // 20))
-        assert refusal.value.errno == errno.ENOSPC
+        for number in count():
+            job = db.queue("jobs").claim()
+            assert job.done(body(number + 10_000, SEGMENT // 20))
+            if error := db.queue("jobs").get(job.id).error:
+                break
+        assert error == "result dropped: no disk space"
         db["others"].clear()
         assert drain(db, 10)
 

@@ -13,6 +13,7 @@ pytest.importorskip("celery")
 import kombu
 from celery import Celery
 from celery.app.task import Context
+from celery.app.trace import trace_task
 from kombu.asynchronous import Hub
 
 import velocity
@@ -230,6 +231,15 @@ def test_the_parts_of_a_chord_are_renewed_once_in_each_time_to_live(app, url, ag
     _, *parts = chords.scan()
     assert max(part.version for part in parts) == 2
     assert min(part.expires for part in parts) > now + timedelta(hours=2, milliseconds=-1)
+
+
+def test_a_task_whose_result_is_too_large_succeeds_without_it(app, caplog):
+    @app.task(shared=False)
+    def large():
+        return "x" * (17 << 20)
+
+    outcome = trace_task(large, "id", (), {}, {"called_directly": False}, app=app)
+    assert len(outcome.retval) == 17 << 20 and "is not stored" in caplog.text
 
 
 def test_a_scheduler_rejects_another_broker(app):

@@ -384,6 +384,13 @@ def test_a_result_that_cannot_be_pickled_is_reported(huey):
     assert counted(huey.storage.queue) == {}
 
 
+def test_a_task_whose_result_is_too_large_is_done_without_it(huey, caplog):
+    result = huey.task(name="large", retries=3)(lambda: bytes(17 << 20))()
+    work(huey)
+    assert result() is None and counted(huey.storage.queue) == {}
+    assert "is not stored" in caplog.text
+
+
 def test_a_committed_task_is_not_retried_for_a_result_that_cannot_be_pickled(huey):
     @huey.task(context=True, retries=3)
     def commit(task):

@@ -116,7 +116,7 @@ def test_a_handler_may_reuse_the_object_of_its_result(queue, working):
 def test_an_invalid_result_does_not_consume_the_others(queue, working):
     ids = queue.put_many(range(20))
     with working(lambda job: 2**70 if job.body == 19 else iter([job.body]), default=list):
-        eventually(lambda: counted(queue) == {"done": 19, "dead": 1})
+        eventually(lambda: counted(queue) == {"done": 20})
     assert [queue.get(id).result for id in ids[:19]] == [[n] for n in range(19)]
 
 
@@ -129,7 +129,7 @@ def test_results_that_fit_are_stored_although_their_batch_does_not(queue, workin
     jobs = queue.list("done", limit=1000)
     assert {(job.attempts, job.result is None, job.error) for job in jobs} == {
         (1, False, None),
-        (1, True, settlement.NO_MEMORY),
+        (1, True, "result dropped: no memory"),
     }
 
 

@@ -55,7 +55,7 @@ def test_jobs_are_done_without_results_that_never_fit_and_only_one_waits(caplog,
         queue.put_many([False, False, True])
         queue.work(lambda job: (job.body and stop.set()) or bytes(14 << 20), stop=stop)
         assert [(job.result, job.error) for job in queue.list("done")] == [
-            (None, settlement.NO_MEMORY)
+            (None, "result dropped: no memory")
         ] * 3
         assert caplog.text.count("without its result") == 3 and caplog.text.count("retrying") == 1
 

@@ -51,6 +51,14 @@ def first_run(name):
     return eventually(lambda: runs(name))[0]
 
 
+@pytest.mark.parametrize("name", ["unstorable_in_thread", "unstorable_in_task"])
+def test_jobs_are_done_without_results_that_cannot_be_stored(start, queue, name):
+    queue.put_many(["a", "b", "c", "d"])
+    start(f"support.worker_app:{name}", *SHARED, "--processes", "2", "--concurrency", "2")
+    for state, attempts, error in outcomes(queue).values():
+        assert (state, attempts) == ("done", 1) and "unsupported type object" in error
+
+
 # --- time limits ---
 
 

@@ -22,6 +22,14 @@ async def in_task(job):
         await asyncio.sleep(0.005)
 
 
+def unstorable_in_thread(job):
+    return object()
+
+
+async def unstorable_in_task(job):
+    return object()
+
+
 def terminate_a_child(job):
     context = multiprocessing.get_context("fork")
     started = context.Event()

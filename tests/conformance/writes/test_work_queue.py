@@ -220,8 +220,6 @@ def test_results_are_kept_and_awaited(db):
     assert queue.wait(id, 0) is None and queue.wait("missing") is None
     with ThreadPoolExecutor() as pool:
         waiting, job = pool.submit(queue.wait, id, DEADLINE), queue.claim()
-        with pytest.raises(velocity.SchemaError):
-            job.done(object())
         assert job.done({"n": 1})
         assert waiting.result(DEADLINE) == queue.get(id)
     assert (queue.get(id).state, queue.get(id).result) == ("done", {"n": 1})

@@ -181,16 +181,18 @@ def test_a_stored_backoff_replaces_the_default(run):
 
 
 @pytest.mark.parametrize("concurrency", [1, 5])
-def test_a_result_that_cannot_be_stored_makes_only_its_job_dead(run, concurrency):
+def test_a_result_that_cannot_be_stored_is_dropped_and_its_job_is_done(run, concurrency):
     async def test(scene):
         async def handler(job):
             return results[job.body]
 
         results = [object(), 2**70, "\ud800", bytes(17 << 20), "fine"]
         ids = scene.queue.put_many(range(5))
-        await scene.work_until(scene.has(dead=4, done=1), handler, concurrency=concurrency)
+        await scene.work_until(scene.has(done=5), handler, concurrency=concurrency)
         assert {scene.queue.get(id).attempts for id in ids} == {1}
-        assert "object" in scene.queue.get(ids[0]).error
+        *dropped, kept = map(scene.queue.get, ids)
+        assert all(job.result is None and "result dropped: " in job.error for job in dropped)
+        assert "object" in dropped[0].error and (kept.result, kept.error) == ("fine", None)
 
     run(test)
 

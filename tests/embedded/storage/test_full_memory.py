@@ -169,8 +169,8 @@ def test_the_headroom_is_bounded_and_its_contents_reopen(tmp_path):
         with contextlib.suppress(MemoryLimitError):
             while job := queue.claim():
                 assert job.done(bytes(1000))
-        done = queue.counts()["done"]
-        assert 20 < done < LIMIT / 16 / 500
+        done, kept = queue.counts()["done"], sum(job.error is None for job in queue.list("done"))
+        assert 20 < kept < LIMIT / 16 / 500
         assert lock.extend()
     with velocity.open(tmp_path, max_memory=LIMIT) as db:
         assert db.queue("jobs").counts()["done"] == done

@@ -160,6 +160,7 @@ class AsyncJob[Body = Any](_Leased[Job]):
                 pass
         return await runner.wait(self._sync.done, result)
 
+    _done_with = writes(Job._done_with)
     retry = writes(Job.retry)
     """End this attempt as failed. See `Job.retry`."""
     fail = writes(Job.fail)

@@ -193,9 +193,10 @@ class TaskWorker(Worker):
             return not self._has_ended and await self._settle(Settlement(held, error=error))
         if self._batch > 1 and self._join_batch(held, result):
             return False
-        with suppress(Exception):  # the usual case needs no thread
-            if await job.done(result) or not job.lost:
-                return True
+        if not self._async_queue._runner.writes_may_wait:  # the usual case then needs no thread
+            with suppress(Exception):
+                if await (job._done_with(result) if held._keep else job.done()) or not job.lost:
+                    return True
         return await self._settle(Settlement(held, result))
 
     async def _settle(self, settlement: Settlement) -> bool:

@@ -37,7 +37,8 @@ class JobInfo[Body = Any]:
         due: When a delayed job becomes ready, or the lease of a held job ends. In the other states,
             when the job entered the state. A job that kept its position also kept this time.
         result: The value that was passed to `Job.done`, or None.
-        error: The error of the latest attempt that failed, or None.
+        error: The error of the latest attempt that failed, or None. If the result could not be
+            stored, it is `"result dropped: "` and the reason.
         traceback: The traceback of that error, or None if it was not an exception.
         key: The job's key, or None.
         worker: The `"host:pid"` of the latest claim, or None.

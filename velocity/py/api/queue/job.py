@@ -22,6 +22,14 @@ from velocity.py.api.queue.info import lease_end
 from velocity.py.api.queue.late_claims import is_late
 from velocity.py.api.queue.outages import is_transient
 from velocity.py.api.queue.records import Claimed, Taken
+from velocity.py.api.queue.results import (
+    REJECTIONS,
+    complete,
+    converted,
+    is_droppable,
+    report,
+    result_fields,
+)
 from velocity.py.api.queue.settings import stored_settings
 from velocity.py.config.values import QUEUE_LEASE
 
@@ -135,10 +143,17 @@ class Job[Body = Any](JobBase):
         """Complete the job.
 
         Args:
-            result: A value to store with the job, if the queue keeps done jobs.
+            result: A value to store with the job, if the queue keeps done jobs. If it cannot be
+                stored, the job is done without it, and `JobInfo.error` has the reason.
         """
         check_write(self._queue._jobs)
-        return self._settle(DONE, {"result": result} if self._keep else None, self._keep, 0)
+        if result is None or not self._keep:
+            return self._settle(DONE, {"result": None} if self._keep else None, self._keep, 0)
+        return complete(self, converted(self, result))
+
+    def _done_with(self, result: Any) -> bool:
+        """Like `done`, but raises if the result cannot be stored. The job is then still held."""
+        return complete(self, result, dropping=())
 
     def retry(self, delay: Seconds = defaults.DELAY, error: Any = None) -> bool:
         """End this attempt as failed. The job is dead if it was the last one.
@@ -218,24 +233,43 @@ def is_stop_request(error: BaseException) -> bool:
     return cause is None or isinstance(cause, KeyboardInterrupt)
 
 
-def complete_all(state: QueueState, jobs: Sequence[Job], results: Sequence[Any]) -> list[bool]:
-    """Complete jobs in one write, or in one for each time for which they are kept."""
+def complete_all(
+    state: QueueState, jobs: Sequence[Job], results: Sequence[Any], may_drop: bool = True
+) -> list[bool]:
+    """Complete jobs in one write, or in one for each time for which they are kept.
+
+    With `may_drop`, the jobs of a write that is rejected are completed separately.
+    """
     groups: dict[int, dict[tuple[str, int], int]] = {}  # the first position of each claim
     for at, job in enumerate(jobs):
         if job._lost is None:
             groups.setdefault(job._keep, {}).setdefault((job.id, job._token), at)
     done = [False] * len(jobs)
     for keep, claims in groups.items():
-        targets = [[*claim, jobs[at]._result_fields(results[at])] for claim, at in claims.items()]
+        own = {at: converted(jobs[at], results[at]) if keep else None for at in claims.values()}
+        targets = [[*claim, result_fields(jobs[at], own[at])] for claim, at in claims.items()]
         try:
             applied = state.settle(DONE, targets, keep, 0)
         except Exception as error:
+            has_results = any(is_droppable(jobs[at], result) for at, result in own.items())
+            if may_drop and has_results and isinstance(error, REJECTIONS):
+                for at, result in own.items():
+                    done[at] = complete(jobs[at], result) or jobs[at]._ended(_is_done(jobs[at]))
+                continue
             for job in jobs:
                 job._settlement_failed(error)
             raise
         for at, held in zip(claims.values(), applied):
             done[at] = jobs[at]._ended(held)
+            if keep and held:
+                report(jobs[at], own[at])
     return done
+
+
+def _is_done(job: Job) -> bool:
+    """A store may have applied a part of a write before it rejected the rest."""
+    own = {"_id": job.id, "state": "done", "token": job._token}
+    return job._state.jobs.find_one(own, fields=["state"]) is not None
 
 
 def is_still_held(job: Job) -> bool:

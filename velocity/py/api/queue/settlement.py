@@ -7,12 +7,13 @@ from contextlib import suppress
 from typing import Any, NoReturn
 
 from velocity._core.codec import message_decode, message_encode
-from velocity._core.errors import UnavailableError, VelocityError
+from velocity._core.errors import QueryError, SchemaError, UnavailableError, VelocityError
 from velocity._core.loggers import logger
 from velocity.py.api.queue.arguments import SECOND, UNSET
-from velocity.py.api.queue.events import DONE, EXTEND, RELEASE, RETRY, RETURN, UNCLAIM
+from velocity.py.api.queue.events import EXTEND, RELEASE, RETRY, RETURN, UNCLAIM
 from velocity.py.api.queue.job import Job, complete_all
-from velocity.py.api.queue.outages import FULL, LeaseRetries, is_transient
+from velocity.py.api.queue.outages import FULL, LeaseRetries
+from velocity.py.api.queue.results import Dropped, complete, converted, is_droppable
 from velocity.py.api.queue.transitions import TIME_ENDED
 
 Results = dict[Job, Any]
@@ -20,7 +21,6 @@ Results = dict[Job, Any]
 BATCH_MAX = 128  # jobs of one claim or completion
 BATCHED_SIZE_MAX = 32 << 10  # bytes of a result, so that a batch fits in a call of a cluster
 BACKOFF = 1.0  # seconds before the second attempt, unless the queue has a stored backoff
-NO_MEMORY = "no memory for the result"  # short enough to be stored in a full database
 MEMORY_WAIT = 5.0  # seconds for which a result waits for memory
 MEMORY_WAIT_PAUSE = 30.0  # seconds without such waits after one has failed
 
@@ -70,20 +70,19 @@ class Settlement:
         return 0
 
     def _complete(self, waits: MemoryWaits) -> None:
-        """An invalid result makes the job dead: a retry would repeat its effects."""
+        """Unlike in `Job.done`, a result waits for space before it is dropped."""
+        job = self.job
+        if self._result is None or not job._keep:
+            job.done()
+            return
+        self._result = result = converted(job, self._result)
         try:
-            self.job.done(self._result)
+            complete(job, result, dropping=(SchemaError, QueryError))
         except FULL as error:
             self._full_since = min(self._full_since, time.monotonic())
-            if self._result is None or waits.may_continue(self.job, self._full_since):
+            if not is_droppable(job, result) or waits.may_continue(job, self._full_since):
                 raise
-            if self.job._settle(DONE, {"error": NO_MEMORY}, self.job._keep, 0):
-                logger.error("%s is done without its result: %s", named(self.job), error)
-        except Exception as error:  # also of the program's own conversions
-            if is_transient(error):
-                raise
-            if self.job.fail(error):
-                logger.error("cannot store the result of %s: %s", named(self.job), error)
+            complete(job, Dropped(error))
 
 
 def batched_result(job: Job, result: Any) -> Any:
@@ -102,9 +101,9 @@ def _reject(value: Any) -> NoReturn:
     raise TypeError(type(value))
 
 
-def complete_batch(results: Results) -> None:
-    jobs = list(results)
-    for job, is_done in zip(jobs, complete_all(jobs[0]._state, jobs, list(results.values()))):
+def complete_batch(results: Results, may_drop: bool = False) -> None:
+    jobs, values = list(results), list(results.values())
+    for job, is_done in zip(jobs, complete_all(jobs[0]._state, jobs, values, may_drop)):
         if not is_done and job.lost:
             _report_lost(job)
 
@@ -160,7 +159,7 @@ def give_up(results: Results, held: set[Job], failed: set[Job]) -> None:
     with suppress(VelocityError):
         try:
             if results:
-                complete_batch(results)
+                complete_batch(results, may_drop=True)
         except UnavailableError as error:  # a release would wait for another timeout
             return _leave_to_expire(held, error)
     _end_attempts(failed, EXTEND)

@@ -19,6 +19,14 @@ from velocity.py.api.queue.job import Job, is_still_held
 from velocity.py.api.queue.purging import awaits_removal
 from velocity.py.api.queue.queue import Queue
 from velocity.py.api.queue.records import Enqueued, Write
+from velocity.py.api.queue.results import (
+    REJECTIONS,
+    converted,
+    fewer_results,
+    is_droppable,
+    report,
+    result_fields,
+)
 from velocity.py.api.queue.store import JobStore, plain_ops
 from velocity.py.api.writes.attempts import Attempts
 
@@ -95,7 +103,9 @@ def complete(tx: Transaction, job: Job, result: Any) -> None:
         raise
     if tx._completed is None:
         tx._completed = {}
-    tx._completed[job] = result
+    if is_droppable(job, result):
+        tx._ops.extend(())  # the core leaves the commit to Python, which can drop the result
+    tx._completed[job] = converted(job, result)
 
 
 def is_enlisted(job: Job) -> bool:
@@ -110,18 +120,27 @@ def is_committed(job: Job) -> bool:
 
 def commit(tx: Transaction, ops: list[Op], results: dict[Job, Any]) -> list[int]:
     """Apply the operations together with the completions and the deferred jobs."""
+    try:
+        versions = _commit(tx, ops, results)
+    except REJECTIONS as error:
+        if (fewer := fewer_results(results, error)) is None:
+            raise
+        return commit(tx, ops, fewer)
+    for job, result in results.items():
+        job._ended(True)
+        report(job, result)
+    return versions[: len(ops)]
+
+
+def _commit(tx: Transaction, ops: list[Op], results: dict[Job, Any]) -> list[int]:
     stores = [job._state.store for job in results] or [
         _store_of(tx, new.jobs) for new in tx._enqueued.values()
     ]
     if all(store.has_rules and not store.commits_in_client for store in stores):
         done = [_done_op(tx, job, result) for job, result in results.items()]
         enqueued = map(Enqueued.to_op, tx._enqueued.values())
-        versions = tx._apply_validated([*ops, *done, *enqueued])
-    else:
-        versions = _commit_conditionally(tx, ops, results)
-    for job in results:
-        job._ended(True)
-    return versions[: len(ops)]
+        return tx._apply_validated([*ops, *done, *enqueued])
+    return _commit_conditionally(tx, ops, results)
 
 
 def report_failure(jobs: dict[Job, Any], error: BaseException | None) -> None:
@@ -138,7 +157,7 @@ def report_failure(jobs: dict[Job, Any], error: BaseException | None) -> None:
 def _done_op(tx: Transaction, job: Job, result: Any) -> Any:
     """Return an operation that only the core knows, and so is not an Op of every backend."""
     jobs, terms = tx._handle(job._queue.name), [job._token, job._keep]
-    return "done", jobs, job.id, job._result_fields(result), terms, None
+    return "done", jobs, job.id, result_fields(job, result), terms, None
 
 
 def _commit_conditionally(tx: Transaction, ops: list[Op], results: dict[Job, Any]) -> list[int]:
@@ -198,7 +217,7 @@ def _completions(
         documents, now = store.jobs._tentative().get_many([job.id for job in jobs]), store.time()
         read.setdefault(store, []).extend(documents)
         for job, document in zip(jobs, documents):
-            done = Event(DONE, job._token, job._keep, fields=job._result_fields(results[job]))
+            done = Event(DONE, job._token, job._keep, fields=result_fields(job, results[job]))
             if document is None or (write := store.write_for(document, done, now)) is None:
                 raise lease_lost(queue.name, job.id)
             writes.append(write._replace(jobs=tx._handle(queue.name)))

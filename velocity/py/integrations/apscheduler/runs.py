@@ -87,7 +87,7 @@ class Runs:
         end, is_uncertain = time.monotonic() + KEEP, False
         while True:
             try:
-                if run.done(run.fence):
+                if run._done_with(run.fence):
                     return True
                 return (found := self.queue.get(run.id)) is not None and found.result == run.fence
             except velocity.VelocityError as error:

@@ -19,6 +19,7 @@ from kombu.exceptions import OperationalError
 import velocity
 from velocity._core.loggers import child_logger
 from velocity.py.api.queue.outages import FULL, TRANSIENT
+from velocity.py.api.queue.results import REJECTIONS
 from velocity.py.integrations.celery import framework
 from velocity.py.integrations.celery.storage import LEASE, MESSAGES
 from velocity.py.integrations.writes import retry_while_held, store_result, wait_for_space
@@ -74,7 +75,7 @@ class _Deferred:
         writes = [*self._results.values(), *self._required]
         try:
             store_result(self._job, partial(self._commit, writes), logger)
-        except FULL as error:
+        except REJECTIONS as error:
             for key in self._results:
                 _report_lost(key, error)
             return False
@@ -115,6 +116,10 @@ def apply(db: velocity.VelocityDB, write: Write) -> None:
         return
     try:
         write.alone()
+    except velocity.SchemaError as error:  # it is too large
+        if task is None or write.result_key is None:
+            raise
+        _report_lost(write.result_key, error)
     except FULL:
         if task is None and not (_is_worker and write.result_key):
             raise

@@ -13,14 +13,12 @@ from django.tasks import base, signals
 import velocity
 from velocity.py.api.queue.events import DONE
 from velocity.py.api.queue.outages import FULL, TRANSIENT
+from velocity.py.api.queue.results import REJECTIONS
 from velocity.py.integrations.django import records
 from velocity.py.integrations.writes import retry_while_held, store_result
 
 # Not below "velocity", which is silent unless logging is configured.
 logger = logging.getLogger("velocity_worker")
-
-# The database rejects an outcome with these if it is too large.
-REJECTIONS = (velocity.SchemaError, velocity.QueryError, *FULL)
 
 
 def new_worker_id() -> str:
@@ -90,7 +88,7 @@ class Attempt:
         """
         job = self._job
         try:
-            is_done = store_result(job, partial(job.done, outcome), logger)
+            is_done = store_result(job, partial(job._done_with, outcome), logger)
         except REJECTIONS as error:
             failure = records.failure(error)
             if len(outcome.get("value", "")) > len(failure["error"]["traceback"]):

@@ -18,6 +18,7 @@ from huey.storage import BaseStorage
 
 import velocity
 from velocity.py.api.queue.outages import FULL, with_resends
+from velocity.py.api.queue.results import REJECTIONS
 from velocity.py.api.writes.attempts import ATTEMPTS_MAX
 from velocity.py.integrations.databases import database
 from velocity.py.integrations.levels import strong_collection
@@ -80,8 +81,8 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
         super().__init__(name)
         self.lease, self.read_timeout = lease, read_timeout
         self._url, self._max_attempts, self._prefix = url, max_attempts, f"huey_{_portable(name)}"
-        # The results for which a full database had no space. They wait for the acknowledgement of
-        # their task, whose transaction may use the queue's headroom.
+        # The results that the database has rejected. They wait for the acknowledgement of their
+        # task, whose transaction may use the queue's headroom.
         self._deferred: WeakKeyDictionary[velocity.Job, dict[str, bytes]] = WeakKeyDictionary()
 
     @cached_property
@@ -152,7 +153,7 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
 
         try:
             store_result(job, partial(self._transact, write_all, job), logger)
-        except FULL as error:
+        except REJECTIONS as error:
             logger.error("The result of task %s is not stored: %s", ", ".join(results), error)
             return False
         return True
@@ -337,7 +338,7 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
             return
         try:
             self._idempotent(lambda: self._data.put(id, {"value": value}))
-        except FULL:
+        except REJECTIONS:
             if job is None or not is_result:
                 raise
             self._deferred[job] = {id: value}
