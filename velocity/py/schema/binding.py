@@ -97,9 +97,6 @@ class Binding[T](BindingBase[T]):
                 return None
         return fields
 
-    def for_collection(self, collection: Any) -> Binding[T]:
-        return self
-
     def part(self, collection: str, document: Document) -> T:
         """Return the instance for some fields of a document. It must not pass as that version."""
         instance = self.instance(collection, document)

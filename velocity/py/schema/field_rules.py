@@ -117,16 +117,6 @@ class FieldRule:
         return FieldRule(hint, read if is_separable else None, default, True, self._library)
 
     @cached_property
-    def forbids_extras(self) -> bool:
-        """Whether the model rejects undeclared fields, or some values of them."""
-        if hints.is_typed_dict(self.kind):
-            return hints.extra_items(self._member) is not None
-        if is_pydantic(self.kind):
-            return bool(codec_of(self.kind).extra == "forbid")
-        config = getattr(self.kind, "__struct_config__", None)
-        return config is not None and config.forbid_unknown_fields
-
-    @cached_property
     def is_recomputed(self) -> bool:
         """Whether updates store the model's computed fields.
 
