@@ -126,6 +126,15 @@ def test_an_update_cannot_add_a_nested_undeclared_field(db):
     assert orders.untyped["a"].version == 1
 
 
+def test_the_list_of_a_root_model_has_the_rules_of_its_elements(db):
+    payments = db.create_collection("c", type=pydantic.RootModel[list[Payment]])
+    payments.untyped.put("a", {"root": [{"cents": 1, "iban": "X"}]})
+    with pytest.raises(SchemaError, match="does not declare the field 'root.note'"):
+        payments.update("a", {"$push": {"root": {"note": 1}}})
+    payments.update("a", {"$push": {"root": Payment()}})
+    assert payments.untyped["a"]["root"] == [{"cents": 1, "iban": "X"}, {"cents": 0}]
+
+
 def test_a_repair_cannot_add_an_undeclared_field(db):
     users = db.create_collection("c", type=User)
     users.untyped.put("a", {})

@@ -117,6 +117,8 @@ class Place:
             return name, self.positions[int(name)]
         if place._lists and (str(name).isdigit() or str(name).startswith("$")):
             return name, self.element
+        if place is not self and name == "root" and name not in self.element.names:
+            return name, place
         if self.element is not self:
             return self.element.child(name)
         own = self.names.get(name)
@@ -126,7 +128,7 @@ class Place:
             # Only declared names are cached, which bounds the cache.
             self._fields[name] = own, self._below(hints, found[0]._encode, validate)
             return self._fields[name]
-        return name, place if place is not self and name == "root" else self._others
+        return name, self._others
 
     @cached_property
     def names(self) -> dict[str, str]:
