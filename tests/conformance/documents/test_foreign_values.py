@@ -48,15 +48,23 @@ STORED = {
 
 @pytest.fixture
 def numbers(db):
-    numbers = db.create_collection("numbers")
+    numbers, start = db.create_collection("numbers"), NOON.replace(tzinfo=None)
     numbers.put_many(
-        (f"n{n}", {"n": n, "half": n / 2, "at": NOON + timedelta(hours=n), "even": n % 2 == 0})
+        (f"n{n}", {"n": n, "half": n / 2, "at": start + timedelta(hours=n), "even": n % 2 == 0})
         for n in range(10)
     )
     return numbers
 
 
-@pytest.mark.needs("atomic")
+@pytest.mark.needs("native_types")
+def test_a_numpy_time_is_no_operand_for_aware_datetimes(db):
+    events = db.create_collection("events")
+    events.put("a", {"at": NOON})
+    with pytest.raises(QueryError, match="time zone"):
+        events.count({"at": {"$gte": events.column("at").min()}})
+
+
+@pytest.mark.needs("atomic", "native_types")
 @pytest.mark.parametrize("indexed", cases([False, True], explain=[True]))
 def test_filters_accept_numpy_scalars(numbers, indexed):
     if indexed:

@@ -90,7 +90,7 @@ cdef str operand_kind(str path, object value, const operand_search *s):
         scaled = <double>value * EXACT_SCALE
         if -1e18 < scaled < 1e18 and scaled != <double><int64_t>scaled:
             return "float" if is_convertible(path, s) else "inexact"
-    elif isinstance(value, date):
+    elif isinstance(value, date) or type(value).__name__ == "datetime64":
         return "naive" if getattr(value, "tzinfo", None) is None else "aware"
     return None
 
