@@ -103,7 +103,7 @@ def test_export_and_import(filled, tmp_path):
         assert abs((db["jobs"]["k"].expires - original["jobs"]["k"].expires).total_seconds()) < 1
     filled("export", "jobs", "-o", tmp_path / "jobs")
     lines = (tmp_path / "jobs").read_text(encoding="utf-8").splitlines()
-    assert [json.loads(line).get("id") for line in lines] == [None, "j", "k"]
+    assert [json.loads(line)["id"] for line in lines] == ["j", "k"]
 
 
 @pytest.mark.parametrize("before", [None, "precious"])
@@ -133,7 +133,7 @@ def test_export_preserves_symlink_and_file_mode(filled, tmp_path):
     assert filled("export", "-o", tmp_path / "link")[0] == 0
     assert (tmp_path / "link").is_symlink()
     assert (tmp_path / "file").stat().st_mode & 0o777 == 0o600
-    assert (tmp_path / "file").read_text().count("\n") == 4
+    assert (tmp_path / "file").read_text().count("\n") == 3
     message = f"velocity export: {tmp_path}/absent/all: No such file or directory\n"
     assert filled("export", "-o", tmp_path / "absent" / "all")[::2] == (2, message)
 
@@ -493,6 +493,6 @@ def test_import_stores_documents_before_corruption(filled, tmp_path):
     code, _, err = filled(
         "import", "--format", "msgpack", tmp_path / "out", "-d", copy, "--on-error", "skip"
     )
-    assert code == 1 and "line 5: invalid msgpack" in err
+    assert code == 1 and "line 4: invalid msgpack" in err
     with velocity.open(copy) as db:
         assert len(db["users"]) == 3

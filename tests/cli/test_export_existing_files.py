@@ -253,5 +253,5 @@ def test_standard_output_that_appends_to_a_file_keeps_its_content():
     with open("all.jsonl", "a") as file:
         print("earlier", file=file, flush=True)
         subprocess.run(command, stdout=file, check=True, timeout=DEADLINE)
-    first, _schema_line, *exported = Path("all.jsonl").read_text().splitlines()
+    first, *exported = Path("all.jsonl").read_text().splitlines()
     assert (first, len(exported)) == ("earlier", len(USERS))

@@ -193,7 +193,7 @@ def test_expiry_round_trips_exactly(load, tmp_path):
     text = "".join(json.dumps(line) + "\n" for line in lines)
     assert load(text)[0] == 0
     assert main(["export", "-o", str(tmp_path / "copy")]) == 0
-    assert sorted((tmp_path / "copy").read_text().splitlines()[1:]) == sorted(text.splitlines())
+    assert sorted((tmp_path / "copy").read_text().splitlines()) == sorted(text.splitlines())
 
 
 def test_output_of_scan_and_get_can_be_imported(load, capsys):

@@ -31,7 +31,7 @@ def test_commands_on_documents(run, served, tmp_path):
         3,
     ]
     assert run("export", "-o", tmp_path / "all.jsonl")[0] == 0
-    assert (tmp_path / "all.jsonl").read_text().count('"fields"') == 3
+    assert len((tmp_path / "all.jsonl").read_text().splitlines()) == 3
     assert run("delete", "users", "a")[0] == 0
     assert len(served[1]["users"]) == 2
 

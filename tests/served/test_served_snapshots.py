@@ -225,7 +225,7 @@ def test_the_command_exports_one_state_of_all_collections(tmp_path, by_url, filt
         with repeating(Bank(db).transfer):
             for _ in range(3):
                 assert main(["export", *source, "--filter", filter, "-o", str(output)]) == 0
-                lines = [*map(json.loads, output.read_text().splitlines())][len(NAMES) :]
+                lines = [json.loads(line) for line in output.read_text().splitlines()]
                 accounts, copies = (
                     [each["fields"] for each in lines if each["collection"] == name]
                     for name in NAMES

@@ -88,7 +88,7 @@ def total(documents):
 def exported(accounts, **options):
     with tempfile.TemporaryDirectory() as directory:
         accounts.export_file(path := Path(directory, "accounts.jsonl"), **options)
-        return total(json.loads(line)["fields"] for line in path.read_text().splitlines()[1:])
+        return total(json.loads(line)["fields"] for line in path.read_text().splitlines())
 
 
 def joined(rows):

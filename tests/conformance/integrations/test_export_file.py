@@ -72,7 +72,7 @@ def test_threads_can_export_to_one_path(items, tmp_path):
     paths = [tmp_path / "a.jsonl"] * 12
     with ThreadPoolExecutor(4) as pool:
         assert set(pool.map(items.export_file, paths, timeout=DEADLINE)) == {2}
-    assert paths[0].read_bytes().count(b'"id"') == 2
+    assert paths[0].read_bytes().count(b"\n") == 2
 
 
 def test_an_open_sqlite_database_keeps_its_tables_and_its_lock(tmp_path):

@@ -42,9 +42,6 @@ class Selection:
             self.count += 1
             yield document
 
-    def is_empty(self) -> bool:
-        return not any(True for _ in self._matches())
-
     def _matches(self) -> Iterator[Document]:
         if not self._filter:
             # Without an end, the scan would follow a writer of ascending ids for ever.

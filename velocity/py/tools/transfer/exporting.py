@@ -22,7 +22,7 @@ from velocity.py.tools.transfer.export_files import check_replaceable, replacing
 from velocity.py.tools.transfer.progress import NoProgress, Progress
 from velocity.py.tools.transfer.queue_rows import QueueSelection, QueueSheetSelection
 from velocity.py.tools.transfer.records import record_of
-from velocity.py.tools.transfer.schema_lines import schema_line, short_line
+from velocity.py.tools.transfer.schema_lines import decimals_line, schema_line
 
 _WITH_RECORDS = "json", "msgpack"  # the formats that have export records
 
@@ -141,27 +141,20 @@ def _write_records(
     pack = msgpack().packb if binary else _line
     count = 0
     with replacing(path) as file:
-        for selection in selections:
-            if schemas:
-                file.write(pack(schema_line(selection.collection, binary)))
-            elif _needs_short_line(selection):
-                file.write(pack(short_line(selection.collection)))
+        for selection in selections if schemas else ():
+            file.write(pack(schema_line(selection.collection, binary)))
         for selection in selections:
             name = selection.collection.name
+            is_announced = schemas and not selection.collection._is_legacy
             for document in selection.documents():
-                file.write(pack(record_of(name, document, binary)))
+                record = pack(record_of(name, document, binary))
+                if not is_announced and b"$numberDecimal" in record:
+                    is_announced = True
+                    file.write(pack(decimals_line(name)))
+                file.write(record)
                 count += 1
                 progress.show(count)
     progress.end(count)
-
-
-def _needs_short_line(selection: Selection) -> bool:
-    """Without jobs, a line would make a queue an ordinary collection, of another level.
-
-    A legacy queue cannot be migrated, so its import is a new queue.
-    """
-    collection = selection.collection
-    return not (is_queue(collection.indexes) and (collection._is_legacy or selection.is_empty()))
 
 
 def _line(document: dict[str, Any]) -> bytes:

@@ -3,8 +3,8 @@
 A field's "default" is always literal, even if it looks like {"$time": ...}. A default that the
 format cannot represent literally is written as "encoded_default", in the notation of documents.
 
-The key `_NATIVE` is false or absent for a legacy collection. Without `--schemas`, an export has
-short lines, with only that key and the name.
+The key `_NATIVE` is false or absent for a legacy collection. Unless such a line has set it, a short
+line with only that key and the name precedes the first record with a decimal (record_wrappers.py).
 """
 
 import json
@@ -29,9 +29,8 @@ _SHORT_KEYS = {"collection", _NATIVE}
 _INDEX_KEYS = {"fields", "unique", "where", "name"}
 
 
-def short_line(collection: Collection) -> dict[str, Any]:
-    """Describe only whether a collection is a legacy one."""
-    return {"collection": collection.name, _NATIVE: not collection._is_legacy}
+def decimals_line(name: str) -> dict[str, Any]:
+    return {"collection": name, _NATIVE: True}
 
 
 def schema_line(collection: Collection, binary: bool) -> dict[str, Any]:
@@ -55,7 +54,7 @@ def schema_line(collection: Collection, binary: bool) -> dict[str, Any]:
             for each in definition.indexes
         ],
         **({} if definition.sharded else {"shard": False}),
-        **short_line(collection),
+        _NATIVE: not collection._is_legacy,
     }
 
 
@@ -81,7 +80,7 @@ def wrappers_after(line: dict[str, Any]) -> Wrappers:
 
 def missing_line(name: str) -> str:
     """Describe how to resolve a $numberDecimal in the records of a collection without a line."""
-    line = json.dumps({"collection": name, _NATIVE: True}, ensure_ascii=False)
+    line = json.dumps(decimals_line(name), ensure_ascii=False)
     return f"For decimals, put the line {line} before the records. For objects, put it with false"
 
 
