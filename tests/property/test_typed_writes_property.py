@@ -19,8 +19,10 @@ from support.hint_forms import Money, classes_of, random_form
 
 pydantic = pytest.importorskip("pydantic")
 msgspec = pytest.importorskip("msgspec")
-# pydantic warns of ReadOnly when a class is defined.
-pytestmark = pytest.mark.filterwarnings("error", "ignore:.* using the `ReadOnly` qualifier")
+# pydantic warns of ReadOnly when a class is defined, and of an invalid dataclass that it dumps.
+pytestmark = pytest.mark.filterwarnings(
+    "error", "ignore:.* using the `ReadOnly` qualifier", "ignore:Pydantic serializer warnings"
+)
 
 
 class Spec(NamedTuple):
@@ -349,12 +351,14 @@ def run_hint(library, seed):
             except velocity.SchemaError:
                 assert contents(typed) == before and not (is_ours and is_valid), (hint, write)
             else:
-                assert typed["a"] == instance, (hint, write)
+                # pydantic does not validate a dataclass instance, but converts it when it is read.
+                is_converted = library == "pydantic" and not is_valid
+                assert typed["a"] == instance or is_converted, (hint, write)
                 if is_ours:
                     assert is_valid and classes_of(typed["a"]) == classes_of(instance), hint
 
 
-@pytest.mark.parametrize("library", ["dataclass", "TypedDict", "msgspec"])
+@pytest.mark.parametrize("library", [*LIBRARIES, "TypedDict"])
 @pytest.mark.parametrize("seeds", [range(25), pytest.param(range(25, 300), marks=pytest.mark.slow)])
 def test_values_of_any_hint_read_back_equal_or_are_rejected(library, seeds):
     for seed in seeds:

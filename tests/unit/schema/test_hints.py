@@ -17,7 +17,19 @@ from uuid import UUID
 import pytest
 
 import velocity
-from support.hint_forms import DAY, FORMS, PRICE, TOKEN, Box, Color, Json, Key, Money, classes_of
+from support.hint_forms import (
+    DAY,
+    FORMS,
+    PRICE,
+    TOKEN,
+    Box,
+    Color,
+    Entry,
+    Json,
+    Key,
+    Money,
+    classes_of,
+)
 from velocity import Schema, SchemaError
 
 if TYPE_CHECKING:
@@ -159,6 +171,24 @@ def test_a_struct_uses_the_default_of_its_type_parameter(db):
     assert slots["a"] == Slot(TOKEN)
 
 
+@pytest.mark.parametrize("kind", ["dataclass", "TypedDict", "Struct"])
+def test_the_type_of_a_handle_may_have_arguments(db, kind):
+    if kind == "Struct":
+
+        class Slot[T](pytest.importorskip("msgspec").Struct):
+            item: T
+
+    model, name = (
+        (Entry, "value") if kind == "TypedDict" else (Box if kind == "dataclass" else Slot, "item")
+    )
+    typed, jobs = db.create_collection("c", type=model[Key]), db.queue("jobs", type=model[Key])
+    typed["a"] = value = model(**{name: TOKEN})
+    assert typed["a"] == typed.find_one({name: TOKEN}) == jobs.get(jobs.put(value)).body == value
+    for write in typed.put, typed.update, lambda id, fields: jobs.put(fields):
+        with pytest.raises(SchemaError):
+            write("a", {name: 1})
+
+
 def test_paths_lead_through_aliases_and_type_arguments(db):
     model = make_dataclass("Model", [("box", Box[Money]), ("json", Json)])
     typed = db.create_collection("c", type=model)
@@ -198,12 +228,12 @@ def test_classes_that_all_refer_to_each_other_are_quick(db, library, monkeypatch
         module.Base, module.model = object, dataclass
     fields = "".join(f"    {name.lower()}: 'list[{name}] | None' = None\n" for name in names)
     classes = "".join(f"@model\nclass {name}(Base):\n    value: Value\n{fields}" for name in names)
-    module.Value = UUID
+    module.Value = Decimal
     exec(classes, vars(module))
     start = time.process_time()
     typed = db.create_collection("c", type=module.Node0)
-    typed["a"] = node = module.Node0(value=TOKEN, node5=[module.Node5(value=TOKEN)])
-    assert typed.find_one({"node5.value": TOKEN}) == node
+    typed["a"] = node = module.Node0(value=PRICE, node5=[module.Node5(value=PRICE)])
+    assert typed.find_one({"node5.value": PRICE}) == node
     assert time.process_time() - start < 5
 
 

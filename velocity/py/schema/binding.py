@@ -10,6 +10,7 @@ from velocity._core.errors import SchemaError
 from velocity._core.instances import INVALID, BindingBase, Special
 from velocity._core.suggestions import similar
 from velocity.py.schema.field_rules import Certain, rule_of
+from velocity.py.schema.hints import class_of, key_of, members
 from velocity.py.schema.losses import reads_unwanted, unwanted
 from velocity.py.schema.models import reader_of
 from velocity.py.schema.native import after_read, before_write
@@ -47,14 +48,15 @@ class Binding[T](BindingBase[T]):
         form: Form,
     ) -> None:
         self._read = reader_of(model)
-        self.model, self.form = model, form
+        [self.hint] = members(model)  # the class with its type arguments
+        self.model, self.form = class_of(self.hint), form
         self.root = Place([model], form)
         self.translations: dict[type, Any] = {}  # see api/typed/translations.py
         self._before_write = before_write(self.root)
         if restore := after_read(self.root):
             read = self._read
             self._read = lambda fields: read(restore(fields))
-        self._may_be_scalar = is_pydantic(model) and codec_of(model).may_be_scalar
+        self._may_be_scalar = is_pydantic(self.model) and codec_of(self.model).may_be_scalar
         self._find_specials(id_field, version_field, revision_field)
         self.root.names |= {name: name for each in self.specials for name in each.aliases}
         self._id_place = _Ids(self.root.at(self.id.stored) if self.id else Place([], form))
@@ -89,7 +91,7 @@ class Binding[T](BindingBase[T]):
         """Return the test of the stored fields, if their classes prove that they read back."""
         if self.root.has_serializers or self._has_validators or self._has_aliases:
             return None
-        if (fields := rule_of(self.model).certain_fields()) is None:
+        if (fields := rule_of(self.hint).certain_fields()) is None:
             return None
         for special in self.specials:
             kind = int if special is self.version else str
@@ -168,13 +170,13 @@ class Binding[T](BindingBase[T]):
 
 
 def binding_of[T](
-    model: type[T], names: tuple[Any, ...], default: Any, kind: Any = Binding
+    model: type[T] | Any, names: tuple[Any, ...], default: Any, kind: Any = Binding
 ) -> Binding[T]:
     """Return a binding of the class `kind`.
 
     Bindings are cached, because applications may get a handle for each request.
     """
-    is_hashable = isinstance(model, type) and {*map(type, names)} <= {str, type(None)}
+    is_hashable = key_of(model) is model and {*map(type, names)} <= {str, type(None)}
     make: Any = _cached if default is None and is_hashable else _cached.__wrapped__
     return cast("Binding[T]", make(kind, model, *names, form_of(default)))
 

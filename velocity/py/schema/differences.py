@@ -168,7 +168,7 @@ def _of_mapping(
 
 def _cause(place: Place, written: Any, read: Any) -> Cause:
     """A value of a class that its field accepts as it is should keep that class."""
-    is_accepted = place.declares(written) or not place.classes
+    is_accepted = place.declares(written) or not place.declares(read)
     is_converted = type(written) is not type(read)
     has_values = written is not None and read is not None
     return Cause.STORED_FORM if is_accepted and is_converted and has_values else Cause.VALIDATION

@@ -1,6 +1,6 @@
 """Finds and converts the fields of a model that are stored as native values."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Hashable, Iterator
 from datetime import date, datetime, timedelta
 from decimal import Decimal
 from functools import partial
@@ -9,6 +9,7 @@ from typing import Any
 
 from velocity._core.instances import ROOT, Keep
 from velocity.py.schema.durations import duration_of
+from velocity.py.schema.hints import key_of
 from velocity.py.schema.places import Place
 from velocity.py.schema.stored import NATIVE
 from velocity.py.schema.type_paths import ANY_FIELD
@@ -56,7 +57,7 @@ def before_write(root: Place) -> Convert | None:
     def convert_at(place: Place) -> Convert | None:
         return partial(_declared, place) if place.native else None
 
-    return _converter(root, convert_at, [])
+    return _converter(root, convert_at, {}, [])
 
 
 def after_read(root: Place) -> Convert | None:
@@ -65,7 +66,7 @@ def after_read(root: Place) -> Convert | None:
     def convert_at(place: Place) -> Convert | None:
         return partial(_duration, place) if timedelta in place.native else None
 
-    return _converter(root, convert_at, [])
+    return _converter(root, convert_at, {}, [])
 
 
 def _declared(place: Place, value: Any) -> Any:
@@ -81,12 +82,21 @@ def _duration(place: Place, value: Any) -> Any:
 
 
 def _converter(
-    place: Place, convert_at: Callable[[Place], Convert | None], known: list[tuple[Any, Convert]]
+    place: Place,
+    convert_at: Callable[[Place], Convert | None],
+    models: dict[Hashable, Convert | None],
+    known: list[tuple[Any, Convert]],
 ) -> Convert | None:
-    """Return a function that visits only the places that have a conversion, if there are any."""
-    if not any(map(convert_at, place.reachable)):
-        return None
+    """Return a function that visits only the places that have a conversion, if there are any.
+
+    `models` has the function of each model that was visited, and `known` those of the ancestors.
+    """
     place = place.innermost
+    key = *map(key_of, place.hints), place.in_pydantic, place.native
+    if key in models:
+        return models[key]
+    if not any(map(convert_at, place.reachable)):
+        return models.setdefault(key, None) if place.names else None
     for hints, ancestor in known:
         if hints == place.hints:
             return ancestor
@@ -103,7 +113,10 @@ def _converter(
                 made[name] = inner(value[name])
         return made
 
-    below = partial(_converter, convert_at=convert_at, known=[*known, (place.hints, convert)])
+    if place.names:
+        models[key] = convert
+    known = [*known, (place.hints, convert)]
+    below = partial(_converter, convert_at=convert_at, models=models, known=known)
     own, values, positions = convert_at(place), below(place.values), [*map(below, place.positions)]
     fields = [(name, inner) for name, each in place.fields.items() if (inner := below(each))]
     return Keep(place.native[0], convert) if place.native else convert

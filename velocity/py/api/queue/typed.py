@@ -23,7 +23,7 @@ class BodyBinding[Body = Any](Binding[Body]):
     def __init__(self, *arguments: Any) -> None:
         super().__init__(*arguments)
         self.id = self.version = None
-        self.specials, self.root, self._may_be_scalar = [], Place([self.model], self.form), False
+        self.specials, self.root, self._may_be_scalar = [], Place([self.hint], self.form), False
         self._special_attributes = ()
         self._has_aliases = self.root.has_aliases
         self._certain = self._certain_fields()

@@ -91,6 +91,8 @@ class _Assignments:
             yield from self._of_value(place, value, (stored,))
 
     def _of_value(self, place: Place, value: Any, path: Path) -> Losses:
+        if place.validate is not None and place.has_models:  # the places below may have no reader
+            yield from _read_back(place, value, path)
         if isinstance(value, Mapping) and (place.names or place.values.names):
             for name, each in value.items():
                 stored, inner = place.child(name)

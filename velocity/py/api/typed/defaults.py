@@ -79,7 +79,7 @@ class Inserting:
     def apply(
         self, fields: Mapping[str, Any], id: str | None = None, inserting: bool = False
     ) -> dict[str, Any]:
-        rule, root = rule_of(self._binding.model), self._binding.root
+        rule, root = rule_of(self._binding.hint), self._binding.root
         fields = self._binding.with_schema_defaults(fields, self._declared)
         for path in self._paths:
             fields = _with_declared(rule, root, fields, path.split("."))

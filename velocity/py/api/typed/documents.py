@@ -89,7 +89,7 @@ class TypedDocuments[T](PymongoRemedies):
         self._may_wait = True  # False in the copies that run on an event loop
         self._parts, self._has_id_field = self._sampler.parts, binding.id is not None
         self._marks_parts = bool(binding.version or binding.revision)
-        self._rule = rule_of(binding.model)
+        self._rule = rule_of(binding.hint)
         self._checks = checks_of(self._sampler, self._rule, binding)
         self._settled = self._checks.settled[paths.MATCHED]
         self._is_harmless = harmless_test(self._rule, binding.root)

@@ -65,7 +65,7 @@ def _is_repair(binding: Binding[Any], old: Document, fields: Mapping[str, Any]) 
         return False
     return all(
         rule.accepts(fields[name]) if name in fields else rule.default is not MISSING
-        for name, rule in rule_of(binding.model).fields.items()
+        for name, rule in rule_of(binding.hint).fields.items()
         if rule.read and fields.get(name, MISSING) != old.get(name, MISSING)
     )
 
