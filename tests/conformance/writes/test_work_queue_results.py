@@ -26,7 +26,15 @@ def together(db, queue, jobs, results):
     assert queue.done_many(jobs, results) == [True] * len(jobs)
 
 
-WAYS = [in_blocks, together]
+def in_a_transaction(db, queue, jobs, results):
+    with db.transaction() as tx:
+        tx.put("effects", "a", {})
+        for job, result in zip(jobs, results, strict=True):
+            tx.done(job, result)
+    assert "a" in db["effects"]
+
+
+WAYS = [in_blocks, together, in_a_transaction]
 
 
 def claimed(db, *bodies):
@@ -104,11 +112,13 @@ def test_asyncio(scratch):
     async def main():
         async with scratch.open_async() as db:
             queue = await db.queue("jobs", lease=HOUR, keep=HOUR)
-            ids = await queue.put_many(range(2))
-            first, second = await queue.claim_many(2)
+            ids = await queue.put_many(range(3))
+            first, second, third = await queue.claim_many(3)
             async with first:
                 assert await first.done(object())
             assert await queue.done_many([second], [object()]) == [True]
+            async with db.transaction() as tx:
+                await tx.done(third, object())
             for id in ids:
                 assert_dropped(await queue.get(id), "object")
 

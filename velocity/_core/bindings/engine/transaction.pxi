@@ -85,6 +85,19 @@ cdef bint encodes(CollectionBase c, object fields, vel_buffer *out) except -1:
     return True
 
 
+cdef bint is_plain_result(JobBase job, object result) except -1:
+    """Whether the result of a job is valid without conversion, or is not stored."""
+    cdef uint8_t stack[BODY_STACK_BYTES]
+    cdef vel_buffer body
+    if result is None or not job._keep:
+        return True
+    buffer_borrow(&body, stack, sizeof(stack))
+    try:
+        return encodes(job._state.jobs, {"result": result}, &body)
+    finally:
+        buffer_free(&body)
+
+
 @cython.final
 @cython.no_gc
 @cython.freelist(8)
@@ -338,6 +351,11 @@ cdef class TransactionBase:
                                   job._keep)
             batch.run()
         except BaseException as error:
+            if isinstance(error, (SchemaError, MemoryLimitError, StorageError)):
+                for result in (self._completed or {}).values():
+                    if result is not None:  # the inherited commit can drop it
+                        self._ended = ""
+                        return False
             self._commit_failed(error)
             raise
         if self._completed is not None:
@@ -437,7 +455,8 @@ cdef class TransactionBase:
             collection, id, fields, upsert=upsert, ttl=ttl, array_filters=array_filters)
 
     def done(self, job, result=None):
-        if self._ended or not isinstance(job, JobBase) or not (<JobBase>job).is_in(self._handles):
+        if (self._ended or not isinstance(job, JobBase) or not (<JobBase>job).is_in(self._handles)
+                or not is_plain_result(job, result)):
             return super(TransactionBase, self).done(job, result)
         if self._completed is None:
             self._completed = {}

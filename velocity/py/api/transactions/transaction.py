@@ -727,7 +727,8 @@ class Transaction:
 
         Args:
             job: A job that was claimed through this transaction's database handle.
-            result: A value to store with the job, if the queue keeps done jobs.
+            result: A value to store with the job, if the queue keeps done jobs. If it cannot be
+                stored, the transaction commits without it, as in `Job.done`.
         """
         transactional.complete(self, job, result)
 
