@@ -86,7 +86,7 @@ def test_each_field_that_changes_is_named_in_a_warning(format, run):
 @pytest.mark.parametrize("rows", [[], [{**ROW, "a": LOOKALIKE, "b": {"$bytes": ROW["net"]}}]])
 def test_records_return_exactly(name, rows, run):
     store(rows)
-    run("export", "-d", "source", "-o", name)
+    run("export", "-d", "source", "-o", name, *([] if rows else ["--schemas"]))
     run("import", name, "-d", "copy")
     assert repr(copied()) == repr(rows)
     with velocity.open("copy") as db:

@@ -92,10 +92,10 @@ def test_an_export_with_decimals_is_rejected(legacy):
 
 
 @pytest.mark.parametrize("options", [[], ["--schemas"]], ids=str)
-def test_an_exported_collection_stays_legacy(options, legacy):
+def test_an_export_with_its_definition_stays_legacy(options, legacy):
     assert run("export", "-d", "db", "-o", "all.jsonl", *options) == (0, "")
     assert run("import", "all.jsonl", "-d", "copy") == (0, "")
-    assert stored("copy") == {"a": OLD} and not is_native("copy")
+    assert stored("copy") == {"a": OLD} and is_native("copy") == (not options)
 
 
 def test_an_exported_queue_gets_native_types():

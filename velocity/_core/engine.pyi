@@ -549,7 +549,6 @@ def check_paths(
 ) -> int:
     """Reject the paths that a strict schema lacks."""
 
-def has_joins(stages: Sequence[Any]) -> bool: ...
 def is_output(stage: object) -> bool: ...
 
 ASSIGNING_OPERATORS: frozenset[str]

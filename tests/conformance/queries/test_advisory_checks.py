@@ -1,8 +1,6 @@
 """The checks behind warnings use the collection that has a name now, and never fail a call."""
 
-from dataclasses import dataclass
 from datetime import UTC, date, datetime
-from decimal import Decimal
 
 import pytest
 
@@ -88,20 +86,3 @@ def test_asyncio_forgets_the_findings_of_a_replaced_collection(in_transaction, s
             assert await count(db) == 1
 
     run_async(main())
-
-
-@dataclass
-class Price:
-    amount: Decimal
-
-
-def test_a_join_forgets_the_model_of_a_migrated_collection(scratch):
-    db = scratch.open()
-    prices = db.create_collection("prices", type=Price, native_types=False)
-    prices.put("a", Price(Decimal("1.5")))
-    orders = db.create_collection("orders")
-    pipeline = [{"$unionWith": "prices"}, {"$group": {"_id": None, "sum": {"$sum": "$amount"}}}]
-    with pytest.raises(QueryError, match="the join"):
-        orders.aggregate(pipeline)
-    prices.untyped.migrate_types({"amount": "decimal"})
-    assert orders.aggregate(pipeline)[0]["sum"] == Decimal("1.5")

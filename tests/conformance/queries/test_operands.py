@@ -176,25 +176,3 @@ def test_a_schema_converts_operands_of_native_types(scratch):
     assert sales.count(written) == sales.count({"net": {"$gte": "19.99", "$lt": 1e999}}) == 1
     with pytest.raises(QueryError, match="be a Decimal"):
         sales.count({"$expr": {"$eq": ["$net", 19.99]}})
-
-
-@dataclass
-class Order:
-    net: Decimal
-
-
-@pytest.mark.needs("lasting_handles")
-def test_join_with_decimals_that_are_strings(scratch):
-    db = scratch.open()
-    db.create_collection("orders", type=Order).add(Order(Decimal("9.50")))
-    typed = db.create_collection("c", type=Order)
-    typed.add(Order(Decimal(1)))
-    join = {"$lookup": {"from": "orders", "pipeline": [], "as": "o"}}
-    total = [join, {"$project": {"n": {"$sum": "$o.net"}}}]
-    for handle in typed, typed.untyped:
-        assert handle.aggregate([join, {"$project": {"n": {"$size": "$o"}}}])[0]["n"] == 1
-        with pytest.raises(QueryError, match="join with 'orders'.*native_types"):
-            handle.aggregate(total)
-    db.drop_collection("orders")
-    db.create_collection("orders").add({"net": 2})
-    assert typed.aggregate(total)[0]["n"] == 2

@@ -160,7 +160,8 @@ class Handle(PymongoRemedies, ABC):
         return argument
 
     def _plain_filter(self, filter: Any) -> Mapping[str, Any]:
-        return self._checked(checked_filter(filter, self._backend.default))
+        filter = checked_filter(filter, self._backend.default)
+        return self._checked(filter) if self._is_legacy else filter  # saves a call
 
 
 class QueryExecutor(Handle):

@@ -14,18 +14,9 @@ cdef bint needs_review(object handle, object query) except -1:
         check_skips(query, ROWS_OF_COLLECTION, 0)
         if not query or not isinstance(query[0], (dict, Mapping)):
             return False
-        if has_joins(query) and getattr(handle, "_bindings", None):
-            return is_checked()
         query = query[0].get("$match")
     cdef Findings known = handle._findings
     return not has_plain_operands(query, known) and has_open_operands(query, known)
-
-
-cpdef bint has_joins(object stages) except -1:
-    for stage in stages:
-        if isinstance(stage, (dict, Mapping)) and not NESTING.isdisjoint(stage):
-            return True
-    return False
 
 
 cpdef bint is_output(object stage) except -1:

@@ -219,12 +219,7 @@ class _Pipeline:
         stages = self._database.compile(spec if shape is None else self._template(spec))
         self.input = PipelineInput(stages, self._database)
         self._matches = [each for each in self.input.stages if isinstance(each, Match)]
-        self.check_operands(spec)
-
-    def check_operands(self, spec: Any) -> None:
-        database = self._database
-        if database.source._is_legacy or any(map(database.is_legacy, database.others)):
-            check_operands(database.source, spec, database.existing)
+        check_operands(source, spec, self._database.existing)
 
     def _template(self, spec: Any) -> Any:
         template, self._parameters = template_of(spec)
@@ -234,7 +229,7 @@ class _Pipeline:
                 self._times.append(parameter)
         return template
 
-    def bind(self, source: Collection, values: list[Any]) -> None:
+    def bind(self, source: Collection, values: list[Any], spec: Any) -> None:
         """Prepare another call, and repeat the checks that depend on it."""
         for parameter, value in zip(self._parameters, values):
             parameter.value = value
@@ -244,6 +239,8 @@ class _Pipeline:
             parameter.value = database.now
         for check, name in database.checks:
             check(database, name)
+        if source._is_legacy or any(map(database.is_legacy, database.others)):
+            check_operands(source, spec, database.existing)
         try:
             for match in self._matches:
                 match.compile()
@@ -288,8 +285,7 @@ def _acquire(collection: Collection, spec: Any, converted: bool = False) -> _Pip
         with suppress(QueryError):
             return _Pipeline(collection, spec, shape)
         return _Pipeline(collection, spec)  # its message has the values instead of parameters
-    pipeline.bind(collection, values)
-    pipeline.check_operands(spec)
+    pipeline.bind(collection, values, spec)
     return pipeline
 
 
