@@ -75,6 +75,9 @@ def test_legacy_queues_and_eventual_collections_keep_them_everywhere(tmp_path):
         cluster.stop("n2")
         assert_kept(cluster.start("n2"))
         db.backup(tmp_path / "backup")
+        with velocity.open() as target:
+            velocity.copy(db, target)
+            assert is_order(target["notes"]["a"])
     velocity.restore(tmp_path / "backup", tmp_path / "restored/n1")
     with Cluster(tmp_path / "restored", 1, timeout=DEADLINE) as cluster:
         assert_kept(cluster.nodes["n1"])

@@ -23,7 +23,7 @@ def definition_of_copy(source: Collection, target: VelocityDB, options: Options)
 
 def is_legacy_copy(source: Collection, target: VelocityDB) -> bool:
     """Whether the copy is a legacy collection, so that its strings never mix with native values."""
-    return source._is_legacy or not target.capabilities.native_types
+    return source._rejects_native or not target.capabilities.native_types
 
 
 def redefine(target: Collection, desired: Definition) -> None:

@@ -21,7 +21,7 @@ from velocity.py.api.queue.arguments import SECONDS_MAX
 from velocity.py.cluster.node.space import Report
 from velocity.py.cluster.raft.entries import CallBatch, pack
 from velocity.py.cluster.raft.members import Members
-from velocity.py.cluster.raft.versions import VERSION
+from velocity.py.cluster.raft.versions import NEWEST
 from velocity.py.cluster.state.fences import FENCE
 from velocity.py.cluster.state.operations import Pause
 from velocity.py.cluster.state.replica import Failure, Reply
@@ -62,7 +62,7 @@ class ReplicaWorld:
     def __init__(self, size: int, seed: int) -> None:
         self._seed, self._random = seed, random.Random(seed)
         names = tuple(f"n{number}" for number in range(1, size + 1))
-        self.members = Members(names, version=VERSION)
+        self.members = Members(names, version=NEWEST)
         self.now = EPOCH  # the cluster's time
         self.log: list[bytes] = []
         self.count: Counter[str] = Counter()
