@@ -145,7 +145,7 @@ def _write_records(
             file.write(pack(schema_line(selection.collection, binary)))
         for selection in selections:
             name = selection.collection.name
-            is_announced = schemas and not selection.collection._is_legacy
+            is_announced = schemas and not selection.collection._rejects_native
             for document in selection.documents():
                 record = pack(record_of(name, document, binary))
                 if not is_announced and b"$numberDecimal" in record:

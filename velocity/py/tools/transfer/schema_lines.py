@@ -54,7 +54,7 @@ def schema_line(collection: Collection, binary: bool) -> dict[str, Any]:
             for each in definition.indexes
         ],
         **({} if definition.sharded else {"shard": False}),
-        _NATIVE: not collection._is_legacy,
+        _NATIVE: not collection._rejects_native,
     }
 
 
