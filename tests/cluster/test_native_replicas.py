@@ -56,9 +56,8 @@ def test_a_database_keeps_them_when_it_becomes_a_cluster(tmp_path):
         assert_replicated(cluster)
 
 
-def test_legacy_queues_and_eventual_collections_keep_them_everywhere(tmp_path):
+def test_legacy_queues_keep_them_everywhere(tmp_path):
     def assert_kept(db):
-        assert is_order(eventually(lambda: db["notes"].get("a")))
         assert is_order(db.queue("jobs", create=False).get("a").body)
         assert not db["notes"].native_types and not db["jobs"].native_types
 
@@ -67,17 +66,17 @@ def test_legacy_queues_and_eventual_collections_keep_them_everywhere(tmp_path):
         notes = db._create_legacy("notes", consistency="eventual")
         db._create_legacy("jobs", consistency="strong")
         with velocity.connect(cluster.addresses["n1"], timeout=DEADLINE) as client:
-            client["notes"].put("a", ORDER)
+            for handle in client["notes"], notes:
+                with pytest.raises(velocity.SchemaError, match="migrate_types"):
+                    handle.put("a", ORDER)
             client.queue("jobs").put(ORDER, id="a")
-            assert client["notes"].count({"price": ORDER["price"]}) == 1
-        assert is_order(notes["a"])
         assert_kept(cluster.join("n2", "n1"))
         cluster.stop("n2")
         assert_kept(cluster.start("n2"))
         db.backup(tmp_path / "backup")
         with velocity.open() as target:
             velocity.copy(db, target)
-            assert is_order(target["notes"]["a"])
+            assert is_order(target.queue("jobs").get("a").body)
     velocity.restore(tmp_path / "backup", tmp_path / "restored/n1")
     with Cluster(tmp_path / "restored", 1, timeout=DEADLINE) as cluster:
         assert_kept(cluster.nodes["n1"])

@@ -39,9 +39,9 @@ def test_default_converts_unsupported_values(tmp_path):
             {"price": Decimal("1.10"), "id": id, "day": date(2026, 5, 1), "all": {Colour.RED, id}},
         )
         wanted = {
-            "price": {"decimal": "1.10"},
+            "price": Decimal("1.10"),
             "id": str(id),
-            "day": "2026-05-01",
+            "day": date(2026, 5, 1),
             "all": [str(id), "red"],
         }
         assert things["a"].fields == wanted
@@ -52,16 +52,16 @@ def test_default_converts_unsupported_values(tmp_path):
             tx.update("things", "a", {"$push": {"all": date(2026, 5, 3)}})
         assert things["a"].fields == {
             **wanted,
-            "day": "2026-05-02",
-            "all": [str(id), "red", "2026-05-03"],
+            "day": date(2026, 5, 2),
+            "all": [str(id), "red", date(2026, 5, 3)],
         }
         with pytest.raises(TypeError, match="no place"):
             things.put("b", {"x": object()})
         with (
             velocity.open(tmp_path / "data") as other,
-            pytest.raises(SchemaError, match=r"x.*unsupported type decimal\.Decimal"),
+            pytest.raises(SchemaError, match=r"x.*unsupported type UUID"),
         ):
-            other["things"].put("b", {"x": Decimal(1)})
+            other["things"].put("b", {"x": id})
         assert len(things) == 1
 
 

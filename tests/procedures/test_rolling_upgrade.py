@@ -178,7 +178,6 @@ def test_native_values_reach_old_collections_only_after_the_last_node(tmp_path):
             eventually(lambda: {each.protocol for each in db.cluster.members()} == {5})
             retried(lambda: new.put("b", {}))  # it is applied after that configuration
             assert retried(lambda: orders.migrate_types({"price": "decimal"}))["a"] == fields
-            notes.put("a", fields)
             assert queue.get(queue.put(fields)).body == fields
         nodes.wait_until_replicas_agree()
         for name in nodes.addresses:

@@ -223,7 +223,7 @@ ADULTS = "--filter", '{"age": {"$gte": 18}}'
 
 
 def test_filter_selects_documents_in_id_order(export):
-    _, *records = map(json.loads, export(PEOPLE, "json", *ADULTS)[2].read_text().splitlines())
+    records = map(json.loads, export(PEOPLE, "json", *ADULTS)[2].read_text().splitlines())
     assert [record["id"] for record in records] == ["ada", "eve"]
     code, messages, file = export(PEOPLE, "sqlite", *ADULTS)
     with closing(sqlite3.connect(file)) as connection:

@@ -91,12 +91,6 @@ def test_unstorable_decimal_is_rejected(text):
         stored([Decimal(text)])
 
 
-@pytest.mark.parametrize("value", [Decimal(1), date(2026, 3, 1), datetime(2026, 3, 1)])
-def test_rejection_names_the_option(value):
-    with pytest.raises(SchemaError, match="native_types=True"):
-        Codec().encode({"v": value})
-
-
 def test_numbers_compare_exactly(rng):
     numbers = sorted(boundary_numbers(rng, 20))
     for a, b in [*pairwise(numbers), *pairwise(rng.sample(numbers, 2000))]:

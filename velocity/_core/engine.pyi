@@ -1000,7 +1000,7 @@ def skip_collection_numbers(engine: Engine, number: int) -> None:
     """Give the next collection a number of at least `number`."""
 
 def set_strict_legacy(engine: Engine, strict: bool) -> None:
-    """Set whether legacy queues and eventual collections reject native values, as the others do."""
+    """Set whether legacy queues reject native values, as other legacy collections do."""
 
 def check_memory(engine: Engine, size: int, headroom: bool = False) -> None:
     """Raise MemoryLimitError if `size` more bytes would exceed a soft max_memory."""

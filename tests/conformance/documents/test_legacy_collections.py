@@ -42,8 +42,6 @@ UPDATES = {
 def db(store, request):
     db = store.open(default=request.param)
     old = db._create_legacy("old")
-    if old.consistency == "eventual" and db.config.cluster:
-        pytest.skip("it cannot be migrated, so it stores native values")
     old.create_index("v")
     old.put("a", FIELDS)
     return db
@@ -286,3 +284,31 @@ def test_outputs_of_pipelines(db):
     assert_rejected(db, {name: partial(run, {name: spec}) for name, spec in stages.items()})
     computed = [{"$set": {"v": {"$toDecimal": "$v"}}}, {"$merge": {"into": "old"}}]
     assert_rejected(db, {"computed": db["old"].aggregate}, [computed])
+
+
+@pytest.mark.needs("atomic")
+def test_a_pipeline_update_by_id(db):
+    def update(value):
+        return db["old"].update("a", [{"$set": {"late": {"$lt": ["$v", value]}}}])
+
+    update(0)
+    for value in VALUES:
+        with pytest.raises(VelocityError, match="migrate_types"):
+            update(value)
+
+
+@pytest.mark.needs("native_types")
+def test_a_join_of_strings_with_native_values(db):
+    db.create_collection("new").put("a", {"v": VALUES[0], "code": "a"})
+    for source, other in ("old", "new"), ("new", "old"):
+        join = {"from": other, "localField": "v", "foreignField": "v", "as": "matches"}
+        with pytest.raises(VelocityError, match="migrate_types"):
+            db[source].aggregate([{"$lookup": join}])
+    join = {"from": "old", "localField": "code", "foreignField": "_id", "as": "matches"}
+    assert len(db["new"].aggregate([{"$lookup": join}])[0]["matches"]) == 1
+
+
+@pytest.mark.needs("native_types", "pipeline_outputs")
+def test_an_output_of_its_strings_is_legacy_too(db):
+    db["old"].aggregate([{"$out": "output"}])
+    assert not db["output"].native_types

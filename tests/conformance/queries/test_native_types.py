@@ -190,11 +190,11 @@ def test_monthly_report(orders):
     same(orders.aggregate([total]), [{"_id": None, "sum": D("22.10"), "first": DAY}])
 
 
-def test_a_join_compares_values_across_kinds_of_collections(db, orders):
-    legacy = db._create_legacy("legacy")
-    legacy.put_many([("text", {"n": "19.90"}), *((str(n), {"n": n}) for n in range(100))])
-    legacy.create_index("n")
-    join = {"from": "legacy", "localField": "net", "foreignField": "n", "as": "m"}
+def test_a_join_compares_decimals_with_integers(db, orders):
+    counts = db.create_collection("counts")
+    counts.put_many([("text", {"n": "19.90"}), *((str(n), {"n": n}) for n in range(100))])
+    counts.create_index("n")
+    join = {"from": "counts", "localField": "net", "foreignField": "n", "as": "m"}
     for more in ({}, {"pipeline": [{"$limit": 5}]}):
         rows = orders.aggregate([{"$lookup": join | more}])
         assert [[each["_id"] for each in row["m"]] for row in rows] == [[], [], ["2"]]
@@ -202,7 +202,7 @@ def test_a_join_compares_values_across_kinds_of_collections(db, orders):
     matched = {"$match": {"$expr": {"$gt": [{"$sum": "$m.net"}, 1]}}}
     total = {"$group": {"_id": None, "sum": {"$sum": {"$sum": "$m.net"}}}}
     for more in ({}, {"pipeline": [{"$match": {"day": {"$gt": DAY}}}]}):
-        same(legacy.aggregate([{"$lookup": back | more}, matched, total])[0]["sum"], D("2.00"))
+        same(counts.aggregate([{"$lookup": back | more}, matched, total])[0]["sum"], D("2.00"))
 
 
 def test_a_pipeline_converts_the_strings_of_a_legacy_collection(scratch):

@@ -12,14 +12,14 @@ ANY_SCHEMA = {"$expr": {"$eq": ["$_id", PRICE]}}  # a filter that names no field
 
 
 def check_native_values(db: VelocityDB) -> None:
-    """Old queues and a cluster's eventual collections store them. The others need a migration."""
+    """Old queues store them. The others need a migration."""
     for name in db.list_collections():
         collection = db[name]
         if collection.native_types:
             continue
         is_queue = INDEXES.keys() <= {index.name for index in collection.indexes}
         is_spread = collection.consistency == "eventual" and db.config.cluster is not None
-        if db.capabilities.native_types and (is_queue or is_spread):
+        if db.capabilities.native_types and is_queue:
             collection.put(ID, ORDER)
             assert is_order(collection[ID]) and collection.count({"price": PRICE}) == 1, name
             assert collection.delete(ID) and not db[name].native_types
@@ -28,7 +28,7 @@ def check_native_values(db: VelocityDB) -> None:
             collection.put(ID, ORDER)
         with pytest.raises(QueryError, match=r"migrate_types\(\)"):
             collection.count(ANY_SCHEMA)
-        if db.capabilities.native_types:
+        if db.capabilities.native_types and not is_spread:
             _check_migration(collection)
 
 

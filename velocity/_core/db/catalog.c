@@ -239,8 +239,7 @@ bool catalog_is_queue(const vel_collection *c) {
 
 void catalog_adopt_types(const vel_engine *e, vel_collection *c) {
     bool rejects = metadata_is_legacy(c->metadata, c->metadata_size);
-    if (rejects && !atomic_get_relaxed(&e->strict_legacy))
-        rejects = !e->options.monotonic_stamps && !catalog_is_queue(c);
+    if (rejects && !atomic_get_relaxed(&e->strict_legacy)) rejects = !catalog_is_queue(c);
     names_set_legacy(c->names, rejects);
 }
 

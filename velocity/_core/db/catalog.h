@@ -21,9 +21,9 @@ vel_status catalog_metadata(vel_engine *e, const vel_collection *c, vel_buffer *
 vel_status catalog_init_metadata(vel_collection *c, const uint8_t *data, size_t size);
 /* Whether a collection's metadata defines the indexes of a queue. Requires: it cannot change. */
 bool catalog_is_queue(const vel_collection *c);
-/* Set whether a collection stores native values. A legacy one does only if it cannot be migrated,
- * as a queue or a node's eventual collection, and never with strict_legacy. Requires: the manifest
- * on disk has its metadata, which cannot change during the call. */
+/* Set whether a collection stores native values. A legacy one does only if it is a queue, which
+ * cannot be migrated, and never with strict_legacy. Requires: the manifest on disk has its
+ * metadata, which cannot change during the call. */
 void catalog_adopt_types(const vel_engine *e, vel_collection *c);
 /* Bytes that a collection uses until it is dropped, excluding its hash table and field names. */
 uint64_t catalog_own_memory(uint32_t name_size);

@@ -314,8 +314,9 @@ class VelocityDB:
             )
         if requested is not None and not requested._has_rules_of(collection.schema):
             raise SchemaError(
-                f"collection {name!r} already exists with a different schema. "
-                "Use evolve() to change it"
+                f"collection {name!r} already exists with a different schema",
+                remedy="Use evolve() to change it"
+                + (", or migrate_types() for decimals and dates" if collection._is_legacy else ""),
             )
         if not shard:
             # The collection is usable without the record, which a later call can add.

@@ -24,7 +24,6 @@ from velocity.py.api.writes.attempts import Attempts
 from velocity.py.language.arguments import Sort, checked_filter
 from velocity.py.language.projections import Project, part_of, projection_of
 from velocity.py.language.workspace import UNBOUNDED
-from velocity.py.records.enums import Consistency
 
 if TYPE_CHECKING:
     from velocity._core.engine import Findings
@@ -74,18 +73,15 @@ class Handle(PymongoRemedies, ABC):
 
     @property
     def _rejects_native(self) -> bool:
-        """Whether it is a legacy collection, except for a queue or a cluster's eventual one.
+        """Whether it is a legacy collection other than a queue. The answer may take a request.
 
-        Those cannot be migrated, so they store native values. The answer may take a request.
+        A queue cannot be migrated, and finds no job by its body, so it stores native values.
         """
         if not self._is_legacy or not self._backend.capabilities.native_types:
             return self._is_legacy
         from velocity.py.api.definitions.definition import is_queue
 
-        collection = cast("Collection", self)
-        if collection.consistency is Consistency.EVENTUAL and self._backend.config.cluster:
-            return False
-        return not is_queue(collection.indexes)
+        return not is_queue(cast("Collection", self).indexes)
 
     @property
     def _evicts(self) -> bool:

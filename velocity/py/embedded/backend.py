@@ -16,6 +16,7 @@ from velocity._core.engine import (
     Engine,
     Scan,
     WriteLock,
+    before_commit_wait,
     count_calls,
     directory_owner,
     validated_fields,
@@ -349,9 +350,7 @@ class EmbeddedBackend(Backend):
         if since and not collection._is_legacy:
             from velocity.py.embedded.history_start import check_resumable
 
-            check_resumable(
-                collection.name, read_metadata(collection), since, self._last_sequence()
-            )
+            check_resumable(collection.name, read_metadata(collection), since, self._last_sequence)
         base = self.admin.sequence_base
         return ChangeReader(collection, since, position, filter, make, base=base)
 
@@ -361,6 +360,7 @@ class EmbeddedBackend(Backend):
         return EngineWriteFeed(self.engine, self.admin.sequence_base)
 
     def _last_sequence(self) -> int:
+        before_commit_wait()
         return int(self.admin.sequence_base + self.engine.stats()["sequence"])
 
 

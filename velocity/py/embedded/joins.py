@@ -84,8 +84,6 @@ class JoinTables:
             has_containers = not _CONTAINERS.isdisjoint(map(type, values))
             if has_containers or (is_costly and not self._is_too_large):
                 break
-            if not database.are_operands(name, values):
-                break
             filter = {path: {"$in": values}}
             found: list[Document] | None = None
             if (few := other._find_short(filter, None, 0, None)) is not None:

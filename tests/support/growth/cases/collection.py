@@ -26,7 +26,7 @@ Indexed = partial(Case, indexed=True)
 
 
 def _small_collection(d):
-    d.db.create_collection(d.new).put("a", {"net": "1.50"})
+    d.db._create_legacy(d.new).put("a", {"net": "1.50"})
     d.cleanup.callback(d.db.drop_collection, d.new)
 
 
@@ -230,7 +230,7 @@ COLUMNS = {
 }
 DEFINITION = {
     "name": Case(lambda d: d.users.name),
-    "native_types": Case(lambda d: not d.users.native_types),
+    "native_types": Case(lambda d: d.users.native_types == d.db.capabilities.native_types),
     "consistency": Case(lambda d: d.users.consistency is not None),
     "change_count": Case(lambda d: d.users.change_count >= 0, needs=("change_count",)),
     "schema": Case(lambda d: d.users.schema is None),

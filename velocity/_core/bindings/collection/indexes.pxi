@@ -336,7 +336,8 @@ cdef int raise_create_error(CollectionBase collection, name, vel_status status,
     if status == VEL_E_UNIQUE:
         shown = "; ".join(f"documents {a!r} and {b!r} both have {value!r}"
                           for value, a, b in conflicts_of(error))
-        raise UniqueError(f"cannot create {text_of(error.what)}: {shown}. Nothing was changed")
+        raise UniqueError(f"cannot create {text_of(error.what)}: {shown}",
+                          effect="Nothing was changed")
     if status == VEL_NOT_FOUND:
         collection._check()
         raise NotFoundError(f"index {name!r} was dropped while it was being built")

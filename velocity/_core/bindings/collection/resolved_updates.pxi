@@ -82,8 +82,6 @@ cdef class _OperatorResolver:
         cdef Py_ssize_t i
         cdef bint computes
         self.changes, self.named, self.filter, self.selectors = [], {}, filter, {}
-        if names_is_legacy(c.c.names) and has_native([update, array_filters]):
-            raise EditDeclinedError
         for spec in () if array_filters is None else <list?>array_filters:
             name = identifier_of(spec)
             self.named[f"$[{name}]"] = name, Filter(spec)
@@ -274,6 +272,8 @@ cdef object resolver_of(CollectionBase c, object update, object filter, object a
     cdef _OperatorResolver resolver
     if c.e.options.deterministic:
         return None
+    if names_is_legacy(c.c.names) and has_native([update, array_filters]):
+        return None  # the general path rejects it
     if type(update) is list:
         parts = c._pipeline_resolver(update) if array_filters is None else None
         return None if parts is None else _PipelineResolver(*parts)

@@ -97,7 +97,7 @@ def skip_collection_numbers(Engine engine not None, uint32_t number):
 
 
 def set_strict_legacy(Engine engine not None, bint strict):
-    """Set whether legacy queues and eventual collections reject native values, as the others do."""
+    """Set whether legacy queues reject native values, as other legacy collections do."""
     engine._check(True)
     with nogil:
         catalog_set_strict_legacy(engine.e, strict)

@@ -9,7 +9,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from velocity._core.errors import MemoryLimitError, QueryError, SchemaError, StorageError
+from velocity._core.errors import (
+    MemoryLimitError,
+    QueryError,
+    SchemaError,
+    StorageError,
+    UniqueError,
+)
 from velocity._core.loggers import logger
 from velocity.py.api.queue.events import DONE
 from velocity.py.api.queue.outages import FULL
@@ -17,7 +23,8 @@ from velocity.py.api.queue.outages import FULL
 if TYPE_CHECKING:
     from velocity.py.api.queue.job import Job
 
-REJECTIONS = SchemaError, QueryError, *FULL  # of a write that may succeed without its result
+INVALID = SchemaError, QueryError, UniqueError
+REJECTIONS = *INVALID, *FULL  # of a write that may succeed without its result
 REASON_MAX = 300  # characters
 
 

@@ -7,13 +7,13 @@ from contextlib import suppress
 from typing import Any, NoReturn
 
 from velocity._core.codec import message_decode, message_encode
-from velocity._core.errors import QueryError, SchemaError, UnavailableError, VelocityError
+from velocity._core.errors import UnavailableError, VelocityError
 from velocity._core.loggers import logger
 from velocity.py.api.queue.arguments import SECOND, UNSET
 from velocity.py.api.queue.events import EXTEND, RELEASE, RETRY, RETURN, UNCLAIM
 from velocity.py.api.queue.job import Job, complete_all
 from velocity.py.api.queue.outages import FULL, LeaseRetries
-from velocity.py.api.queue.results import Dropped, complete, converted, is_droppable
+from velocity.py.api.queue.results import INVALID, Dropped, complete, converted, is_droppable
 from velocity.py.api.queue.transitions import TIME_ENDED
 
 Results = dict[Job, Any]
@@ -77,12 +77,15 @@ class Settlement:
             return
         self._result = result = converted(job, self._result)
         try:
-            complete(job, result, dropping=(SchemaError, QueryError))
+            complete(job, result, dropping=INVALID)
         except FULL as error:
             self._full_since = min(self._full_since, time.monotonic())
             if not is_droppable(job, result) or waits.may_continue(job, self._full_since):
                 raise
             complete(job, Dropped(error))
+        except INVALID as error:  # even without a result, as by a unique index on the jobs
+            if job.fail(error):
+                logger.error("cannot complete %s: %s", named(job), error)
 
 
 def batched_result(job: Job, result: Any) -> Any:

@@ -128,9 +128,6 @@ class _Collections:
     def check(self, name: str) -> None:
         self.others.add(name)
 
-    def are_operands(self, name: str, values: list[Any]) -> bool:
-        return not self.is_legacy(name) or not has_native(values)
-
     def is_legacy(self, name: str) -> bool:
         found = self.existing(name)
         return found is not None and found._is_legacy
@@ -204,7 +201,9 @@ class _Collections:
         from velocity.py.api.writes.dry_run import validate_documents
 
         validate_documents(name, documents)
-        create_collection(backend, name, None, level)
+        # The strings of a legacy collection must not mix with native values in its output either.
+        is_legacy = self.source._is_legacy and not has_native(documents)
+        create_collection(backend, name, None, level, is_legacy=is_legacy)
         return self.source._sibling(name)
 
 

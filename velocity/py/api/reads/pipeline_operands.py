@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
+from velocity._core.usage import advisory
+
 if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
 
@@ -28,10 +30,24 @@ def check_operands(
         if name == "$facet":
             for each in spec.values():
                 check_operands(source, each, find)
-        elif name in _JOINS and isinstance(spec, Mapping) and _JOINS[name][1] in spec:
+        elif name in _JOINS and isinstance(spec, Mapping):
             other, query = _JOINS[name]
             source._checked({**spec, query: None})
             if (joined := find(spec[other]) if other in spec else source) is not None:
-                check_operands(joined, spec[query], find)
+                check_operands(joined, spec.get(query) or (), find)
+                if "localField" in spec:
+                    _check_keys(source, joined, spec["foreignField"])
+                    _check_keys(joined, source, spec["localField"])
         else:
             source._checked(spec)
+
+
+def _check_keys(collection: Collection, other: Collection, path: str) -> None:
+    """The values of the other side of a join are operands too. A sample of them is checked."""
+    if collection._is_legacy and not other._is_legacy:
+        from velocity.py.api.checks.sampling import sampled_values
+
+        keys = []
+        with advisory():
+            keys = sampled_values(other, path)
+        collection._checked(keys)

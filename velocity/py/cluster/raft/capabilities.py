@@ -26,6 +26,6 @@ CURRENT_QUEUE_RULES = Capability(4)  # earlier entries are applied with the rule
 PORTABLE_SIZES = Capability(4)  # size limits count field names in full (write/size_limit.h)
 BOUNDED_STEPS = Capability(4)  # of index builds, schema changes and expiry (state/steps.py)
 
-# Legacy queues and eventual collections store native values, and the other legacy collections can
-# be migrated. Nodes of version 4 would evaluate those calls differently.
+# Legacy queues store native values, and other legacy collections can be migrated. Nodes of
+# version 4 would evaluate those calls differently.
 ONE_VALUE_MODEL = Capability(5)

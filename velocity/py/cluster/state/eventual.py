@@ -201,8 +201,7 @@ class EventualBackend(EmbeddedBackend):
         raise ConsistencyError(
             f"cannot migrate eventual collection {collection.name!r}, because nodes may hold "
             "writes that they have not sent yet",
-            remedy="It stores decimals, dates and naive datetimes without that, once all nodes are "
-            "upgraded. To convert its strings, copy its documents to a new collection",
+            remedy="Read its documents, and write them with the new types to a new collection",
         )
 
     def evolve(self, collection: Collection, schema: Schema | None) -> None:

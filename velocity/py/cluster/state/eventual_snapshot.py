@@ -18,7 +18,6 @@ from velocity.py.cluster.state.chunks import PREFIX as CHUNKS
 from velocity.py.cluster.state.clocks import clock_of, is_delivered
 from velocity.py.cluster.state.eventual import EventualDatabase, Layout
 from velocity.py.cluster.state.last_write_wins import BATCH_SIZE, Merger, Write, write_row
-from velocity.py.cluster.state.legacy_gate import follow_members
 from velocity.py.cluster.state.rewrites import MARKERS
 from velocity.py.wire.values import encode_value
 
@@ -110,7 +109,6 @@ class Installation:
         merger = self._merger
         if isinstance(record, Head):
             self._head = record
-            follow_members(merger.db.engine, Members.from_dict(record.members))
             merger.arrange(record.layout)
         elif isinstance(record, Internal):
             merger.db.own.put(record.id, record.fields)

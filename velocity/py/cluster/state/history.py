@@ -303,7 +303,7 @@ class ReplicaReader:
         self._done = _start(tip, since, position)  # the changes up to here are read
         if since and not collection._is_legacy:
             end = tip.applied + (1 << CALL_BITS)  # with the entry that is being applied
-            check_resumable(collection.name, read_metadata(collection), since, end)
+            check_resumable(collection.name, read_metadata(collection), since, lambda: end)
         self._feed = self._open(tip)
 
     def _open(self, tip: Tip) -> _Feed:

@@ -23,7 +23,6 @@ from velocity.py.cluster.state.catalog_cursor import CatalogCursor, find_collect
 from velocity.py.cluster.state.chunks import merge_arguments
 from velocity.py.cluster.state.eventual import EventualConfig, EventualDatabase, Layout
 from velocity.py.cluster.state.last_write_wins import BATCH_SIZE, Merger, write_row
-from velocity.py.cluster.state.legacy_gate import follow_members
 from velocity.py.cluster.state.outbox import Payload
 from velocity.py.cluster.state.replica import BY_ID, Replica, Reply, Supervisor, is_merge
 from velocity.py.cluster.state.snapshot_source import SnapshotSource
@@ -74,7 +73,6 @@ class DocumentStateMachine:
         self.snapshots = Snapshots(data_dir, self.replica, self.eventual)
         self._arranged = CatalogCursor(self.replica.engine)  # at the last `arrange`
         self.replica.find_eventual = self.eventual.documents_of
-        follow_members(self.eventual.engine, self.replica.members)
         self._follow_catalog()
         if not self.merger.applied[0]:
             self._import_existing()
@@ -177,14 +175,13 @@ class DocumentStateMachine:
         supervisor: Supervisor | None,
     ) -> None:
         merges = [position for position, call in enumerate(calls) if is_merge(call)]
-        # A snapshot has the older position of the two parts, which must have the same members.
-        if changed := bool(merges) or members != self.merger.members:
-            follow_members(self.eventual.engine, members)
         for position in merges:
             if supervisor is None:
                 self._merge_call(calls[position], members)
             else:
                 supervisor(position, partial(self._merge_call, calls[position], members))
+        # A snapshot has the older position of the two parts, which must have the same members.
+        changed = bool(merges) or members != self.merger.members
         self._advance((index, term), members, changed or index % STORE_INTERVAL == 0)
 
     def _merge_call(self, call: bytes, members: Members) -> None:

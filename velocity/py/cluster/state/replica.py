@@ -16,6 +16,7 @@ from typing import Any, NamedTuple, cast
 
 from velocity._core.engine import (
     BatchApplier,
+    Engine,
     Marker,
     check_memory,
     has_expired,
@@ -23,6 +24,7 @@ from velocity._core.engine import (
     remove_expired,
     set_applying,
     set_engine_time,
+    set_strict_legacy,
     skip_collection_numbers,
     use_portable_sizes,
 )
@@ -39,6 +41,7 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import MERGE, METHODS, Access, method_names
 from velocity.py.api.writes.attempts import Attempts
 from velocity.py.cluster.raft import capabilities
+from velocity.py.cluster.raft.capabilities import ONE_VALUE_MODEL
 from velocity.py.cluster.raft.entries import CallBatch, unpack
 from velocity.py.cluster.raft.log import LogEntry
 from velocity.py.cluster.raft.members import APPLIED, MEMBERS, REPLICA_META, Members
@@ -47,7 +50,6 @@ from velocity.py.cluster.state.collections import ReplicaCollection
 from velocity.py.cluster.state.failures import is_local
 from velocity.py.cluster.state.fences import count_fences, fenced_connections
 from velocity.py.cluster.state.history import History, Tip
-from velocity.py.cluster.state.legacy_gate import follow_members
 from velocity.py.cluster.state.migrations import MIGRATE
 from velocity.py.cluster.state.operations import RECORDS, Operations
 from velocity.py.cluster.state.queues import (
@@ -227,7 +229,7 @@ class Replica:
         end = engine.stats()["sequence"], self._sequence, last_begun(at), self._numbering
         self.history.advance(Tip(db, meta, at["first"], *end))
         self.members: Members = Members.from_dict(meta[MEMBERS].fields)
-        follow_members(engine, self.members)
+        _follow_members(engine, self.members)
         self.applied: tuple[int, int] = at["index"], at["term"]
         self.is_discarded = DISCARDED in at
 
@@ -283,7 +285,7 @@ class Replica:
             )
             if members != self.members:
                 writes.append(("put", self._meta, MEMBERS, members.to_dict(), None, None))
-                follow_members(self.engine, members)
+                _follow_members(self.engine, members)
             with fixed_time(self._clock + 1):
                 frame = self.engine.apply_sequenced(writes)
         end = frame, self._sequence, self._sequence, self._numbering
@@ -638,3 +640,8 @@ def _failed(error: Exception) -> Failure:
     if is_local(error):
         raise error
     return Failure(error.with_traceback(None))
+
+
+def _follow_members(engine: Engine, members: Members) -> None:
+    """Keep native values out of legacy queues while a member may run 0.4.0."""
+    set_strict_legacy(engine, not ONE_VALUE_MODEL.is_in(members.version))

@@ -131,8 +131,6 @@ class EqualityJoin:
         )
         if not all(map(self._keys.can_look_up, values)):
             return None
-        if not self._database.are_operands(self._name, values):
-            return None
         found = self._database.matching(self._name, {self._keys.path: {"$in": values}})
         if found is None:
             return None

@@ -45,9 +45,6 @@ class Target(Protocol):
 class Database(Protocol):
     """Access to other collections, for the stages that need it."""
 
-    def are_operands(self, name: str, values: list[Any]) -> bool:
-        """Whether a filter of a checked collection may have these values."""
-
     def check(self, name: str) -> None:
         """Raise VelocityError if this is not a valid collection name."""
 

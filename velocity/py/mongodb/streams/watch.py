@@ -95,7 +95,7 @@ class _Watched(NamedTuple):
                 f"another database. {WATCH_AGAIN}"
             )
         if since:
-            check_resumable(source.definition.name, source.definition.unpacked, since, now)
+            check_resumable(source.definition.name, source.definition.unpacked, since, lambda: now)
         start = Place(now if since is None else since, END if position is None else position)
         subscription = Subscription(source, selection, start)
         self.feeds.subscribe(subscription, is_current=since is None)
