@@ -62,6 +62,19 @@ def test_only_the_invalid_results_are_dropped(db, complete, caplog):
     assert not any(job.lost for job in jobs)
 
 
+@pytest.mark.parametrize("complete", WAYS)
+def test_cyclic_and_too_deep_results_are_dropped(db, complete):
+    cyclic, deep = [], 1
+    cyclic.append({"parent": cyclic})
+    for _ in range(200):
+        deep = [deep]
+    queue, jobs = claimed(db, 0, 1, 2)
+    complete(db, queue, jobs, [cyclic, deep, "kept"])
+    assert_dropped(queue.get(jobs[0].id), "")
+    assert_dropped(queue.get(jobs[1].id), "")
+    assert queue.get(jobs[2].id).result == "kept"
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("complete", WAYS)
 def test_a_job_is_done_also_if_its_result_exceeds_a_call_of_a_cluster(db, complete):

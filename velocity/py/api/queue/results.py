@@ -85,13 +85,15 @@ def report(job: Job, result: Any) -> None:
 
 
 def fewer_results(results: Mapping[Job, Any], error: Exception) -> dict[Job, Any] | None:
-    """Return the results for the next attempt at a rejected commit, or None if it has none.
+    """Return the results for the next attempt at a failed commit, or None if it has none.
 
-    Those that are invalid by themselves are dropped first, and then all others.
+    Those that are invalid by themselves are dropped first. After a rejection, so are all others.
     """
     jobs = [job for job, result in results.items() if is_droppable(job, result)]
     invalid = {job: Dropped(own) for job in jobs if (own := _rejection(job, results[job]))}
-    return {**results, **(invalid or dict.fromkeys(jobs, Dropped(error)))} if jobs else None
+    if not invalid and isinstance(error, REJECTIONS):
+        invalid = dict.fromkeys(jobs, Dropped(error))
+    return {**results, **invalid} if invalid else None
 
 
 def _rejection(job: Job, result: Any) -> SchemaError | None:

@@ -122,7 +122,7 @@ def commit(tx: Transaction, ops: list[Op], results: dict[Job, Any]) -> list[int]
     """Apply the operations together with the completions and the deferred jobs."""
     try:
         versions = _commit(tx, ops, results)
-    except REJECTIONS as error:
+    except (*REJECTIONS, ValueError) as error:  # no message can hold a cyclic or too deep result
         if (fewer := fewer_results(results, error)) is None:
             raise
         return commit(tx, ops, fewer)
