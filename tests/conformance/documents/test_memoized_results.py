@@ -7,11 +7,11 @@ import subprocess
 import sys
 import threading
 import warnings
-from collections import Counter, OrderedDict
+from collections import Counter, OrderedDict, defaultdict
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, Self
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
@@ -48,7 +48,9 @@ class Price:
 
 
 class Discount(Price):
-    pass
+    @classmethod
+    def usual(cls) -> list[Self]:
+        return [cls(Decimal(1))]
 
 
 def returning(value, hint=...):
@@ -122,6 +124,8 @@ NOT_CACHED = [
     (Price(Decimal(2), extra=Verdict.DENY), Price, "Verdict|Price"),
     (time(1, 2, tzinfo=BERLIN), time, "ZoneInfo|time"),
     (OrderedDict(a=1), dict[str, int], "OrderedDict"),
+    (defaultdict(int, a=1), defaultdict[str, int], "defaultdict.*default_factory"),
+    ({1: Point(1, 2)}, dict[int, Point], ": the result has the unsupported .* string keys"),
     (bytearray(1), bytes, "bytearray"),
     (Verdict.DENY, int, "Verdict"),
     (Verdict.DENY, "Undefined", "Verdict.*Undefined"),
@@ -203,6 +207,34 @@ def test_models_of_pydantic_and_msgspec():
         for value in annotated, Row(Decimal(1), Point(1, 2)):
             with pytest.warns(UsageWarning):
                 assert db.memoize(returning(value, type(value)))() is value
+
+
+def test_a_hit_has_the_set_fields_of_the_result(memoize):
+    pydantic = pytest.importorskip("pydantic")
+
+    class Patch(pydantic.BaseModel):
+        a: int = 1
+        inner: Patch | None = None
+
+    value = {"k": [Patch(a=1), Patch(inner=Patch())]}
+    with velocity.open() as db:
+        cached = memoize(db, returning(value, dict[str, list[Patch]]))
+        assert cached() is value
+        dumps = [each.model_dump(exclude_unset=True) for each in cached()["k"]]
+        assert dumps == [{"a": 1}, {"inner": {}}] and cached.cache_info().hits == 1
+
+
+def test_self_partials_callable_objects_and_the_local_zone_of_utc():
+    class Check:
+        def __call__(self) -> Verdict:
+            return Verdict.DENY
+
+    local = datetime(2026, 1, 2, tzinfo=timezone(timedelta(0), "UTC"))
+    partial = functools.partial(returning(Verdict.DENY, "Verdict"))
+    with velocity.open() as db:
+        for n, function in enumerate([Discount.usual, partial, Check(), returning(local)]):
+            cached = db.memoize(collection=f"results{n}")(function)
+            assert cached() == cached() == function() and cached.cache_info().hits == 1
 
 
 def test_default_neither_converts_nor_consumes_a_result(memoize):

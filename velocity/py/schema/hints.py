@@ -10,7 +10,7 @@ import collections.abc
 import inspect
 import sys
 import types
-from annotationlib import Format, ForwardRef, get_annotations
+from annotationlib import Format, ForwardRef, call_annotate_function, get_annotations
 from collections.abc import Hashable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from datetime import date, datetime
@@ -200,7 +200,11 @@ def extra_items(member: Any) -> Any:
 def return_hint(function: Any, default: Any = Any) -> Any:
     """Return the annotation of a function's result, or `default` if it has none."""
     annotations = get_annotations(function, format=Format.FORWARDREF)
-    return _Scope(function).bind(annotations["return"]) if "return" in annotations else default
+    if "return" not in annotations:
+        return default
+    owner = getattr(function, "__qualname__", "").rpartition("<locals>.")[2].rpartition(".")[0]
+    itself = _Scope(function).bind(owner or Self)
+    return _Scope(function, itself=itself).bind(annotations["return"])
 
 
 def is_unresolved(member: Any) -> bool:
@@ -219,9 +223,10 @@ def unknown_hint(model: Any, field: str, member: Any) -> SchemaError:
             f"cannot resolve the type annotations of {name}: {error}, in the hint {shown} of "
             f"field {field!r}"
         )
+    kind = "a dict with string keys" if entry_hints(member) else "a type that can be stored"
     return SchemaError(
         f"field {field!r} of {name} has the unsupported type hint {shown}",
-        remedy="Declare a type that can be stored, or Any, or use a pydantic model",
+        remedy=f"Declare {kind}, or Any, or use a pydantic model",
     )
 
 
@@ -283,10 +288,32 @@ def _annotations(member: Any) -> dict[str, tuple[Any, _Scope]]:
     found: dict[str, tuple[Any, _Scope]] = {}
     repeats_bases = is_typed_dict(member)
     for scope in _lineage(member):
-        for name, hint in get_annotations(scope.owner, format=Format.FORWARDREF).items():
+        for name, hint in _own_annotations(scope.owner).items():
             if not (repeats_bases and name in found and found[name][0] == hint):
                 found[name] = hint, scope
     return found
+
+
+def _own_annotations(owner: Any) -> dict[str, Any]:
+    """Return the annotations of one class. Its fields and methods hide no type of their name.
+
+    Deferred annotations are evaluated in the finished class, where `date: date = None` means None.
+    """
+    found = get_annotations(owner, format=Format.FORWARDREF)
+    annotate: Any = getattr(owner, "__annotate__", None)
+    if not inspect.isfunction(annotate) or "__classdict__" not in annotate.__code__.co_freevars:
+        return found
+    code = annotate.__code__
+    cells = dict(zip(code.co_freevars, annotate.__closure__ or (), strict=True))
+    names = vars(owner)
+    hiding = {
+        name for name, each in names.items() if name in found or hasattr(type(each), "__get__")
+    }
+    if hiding.isdisjoint((*code.co_names, *code.co_freevars)):
+        return found
+    cells["__classdict__"] = types.CellType({name: names[name] for name in names.keys() - hiding})
+    visible: Any = types.FunctionType(code, annotate.__globals__, closure=(*cells.values(),))
+    return call_annotate_function(visible, Format.FORWARDREF, owner=owner)
 
 
 def _container_arguments(member: Any) -> tuple[Any, ...] | None:

@@ -1,8 +1,8 @@
 """Checks that a result reads back with the same value and the same type, at every depth."""
 
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Iterable, Mapping
-from datetime import datetime, time
+from datetime import datetime, time, tzinfo
 from functools import cached_property
 from inspect import getattr_static
 from typing import Any
@@ -12,7 +12,7 @@ from velocity.py.api.memoized.identity import attributes_of
 
 SIMPLE = frozenset({str, int, bool, bytes, type(None)})  # equal values of these are identical
 _MODEL_MARKS = "__dataclass_fields__", "__struct_fields__", "__pydantic_fields__"
-_NOT_VALUES = "__pydantic_fields_set__", "__orig_class__"  # they record how an instance was built
+_SETTINGS = {defaultdict: "default_factory", deque: "maxlen"}  # equality ignores them
 
 
 class UnstorableError(Exception):
@@ -30,6 +30,9 @@ def check_same(own: Any, read: Any) -> None:
         raise UnstorableError(kind, f", because it would read back as {type(read).__name__}")
     if isinstance(own, (list, tuple, deque, set, frozenset, Mapping)) and len(own) != len(read):
         raise UnstorableError(kind)
+    for base, name in _SETTINGS.items():
+        if isinstance(own, base) and getattr(own, name) != getattr(read, name):
+            raise UnstorableError(kind, f", because it would lose its {name}")
     if isinstance(own, (list, tuple, deque)):
         _check_all(own, read)
     elif isinstance(own, Mapping):
@@ -58,14 +61,16 @@ def _state(instance: object) -> dict[str, object]:
     return {
         name: value
         for name, value in attributes_of(instance).items()
-        if name not in _NOT_VALUES
+        if name != "__orig_class__"  # it records how the instance was built
         and not isinstance(getattr_static(type(instance), name, None), cached_property)
     }
 
 
-def _is_same_zone(own: object, read: object) -> bool:
+def _is_same_zone(own: tzinfo | None, read: tzinfo | None) -> bool:
     """Equality ignores the name of a fixed offset. Pydantic's offsets equal the standard ones."""
-    return own == read and (type(own) is not type(read) or repr(own) == repr(read))
+    if own is None or read is None or type(own) is not type(read):
+        return own == read
+    return own == read and own.tzname(None) == read.tzname(None)
 
 
 def _is_same_scalar(own: Any, read: Any) -> bool:
