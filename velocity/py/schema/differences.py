@@ -200,7 +200,7 @@ def attributes_by_name(model: Any) -> dict[str, str | None] | None:
     if is_pydantic(model):
         codec = codec_of(model)
         aliases = {alias: name for name in codec.fields for alias in codec.names_of(name)}
-        outputs = [*model.__pydantic_decorators__.computed_fields, *codec.computed]
+        outputs = [*codec.computed_names]
         outputs += [name for field in codec.fields.values() for name in _path_heads(field)]
         return dict.fromkeys(outputs) | aliases | {name: name for name in codec.fields}
     if issubclass(model, dict) or not (names := stored_names(model)):

@@ -29,8 +29,8 @@ _MESSAGES = {
         "values in a separate response model, and round them in a validator"
     ),
     Cause.STORED_FORM: (
-        "the {written} in {field} would read back as a {read}, because both are stored alike. "
-        "Declare one type for the field, or a union whose members differ in a Literal field"
+        "the {written} in {field} would read back as a {read}. Declare one type for the field, "
+        "or a union whose members differ in a Literal field"
     ),
 }
 

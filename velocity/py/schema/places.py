@@ -536,8 +536,7 @@ def _names_of(model: Any) -> dict[str, str]:
     if not is_pydantic(model):
         return {attribute: name for name, attribute in stored_names(model).items()}
     codec = codec_of(model)
-    computed = model.__pydantic_decorators__.computed_fields.items()
-    names = {name: codec.stored_name(name, each.info) for name, each in computed}
+    names = dict(codec.computed_names)
     # An own __init__ may accept only the aliases, under which the fields are then stored.
     if not getattr(model, "__pydantic_custom_init__", False):
         for name, field in codec.fields.items():

@@ -8,7 +8,7 @@ JSON mode.
 import dataclasses
 import re
 from collections import deque
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from datetime import date, datetime, timedelta
 from decimal import Decimal
@@ -18,6 +18,7 @@ from typing import Any
 from velocity._core.errors import SchemaError
 from velocity._core.foreign import Default, fields_of, plain
 from velocity._core.instances import FOREIGN, INFER, Attributes, Encoder, Origin
+from velocity._core.pydantic_schemas import field_schemas, field_validator, schema_nodes
 from velocity.py.schema.durations import seconds_of
 from velocity.py.schema.text_types import written
 
@@ -231,6 +232,12 @@ class PydanticCodec:
         computed = {name: each.info for name, each in decorators.computed_fields.items()}
         self._stores_aliases = bool(config.get("serialize_by_alias")) and not self._is_dataclass
         self.computed = {self.stored_name(*each) for each in computed.items()}
+        own = {each for name in self.fields for each in self.names_of(name)}
+        self.computed_names = {  # the stored name for each name or alias
+            each: self.stored_name(name, info)
+            for name, info in computed.items()
+            for each in {self.stored_name(name, info)} | ({name, info.alias or name} - own)
+        }
         self.names = frozenset(self.stored_name(*each) for each in self.fields.items()).union(
             self.computed
         )
@@ -294,7 +301,7 @@ class PydanticCodec:
         With `is_stored`, a union is resolved as in `read`.
         """
         if name not in self._validators:
-            self._validators[name] = _field_validator(self._adapter.core_schema, self._model, name)
+            self._validators[name] = field_validator(self._adapter.core_schema, self._model, name)
         validator = self._validators[name]
         if is_stored and self._is_ambiguous:
             from pydantic_core import to_json
@@ -314,7 +321,7 @@ class PydanticCodec:
         """Return the instance for a stored value. Raises ValueError if it is invalid."""
         given = value
         if self.computed and isinstance(value, dict):  # some models reject them
-            given = {name: each for name, each in value.items() if name not in self.computed}
+            given = {n: each for n, each in value.items() if n not in self.computed_names}
         try:
             instance = self._validate(given, **self._validation)
         except (TypeError, ValueError, AttributeError) as error:  # a validator may expect JSON
@@ -417,36 +424,6 @@ codec_of: Callable[[Any], PydanticCodec] = lru_cache(maxsize=512)(PydanticCodec)
 def _error_count(error: Exception) -> float:
     """A strict model has errors in Python mode that are only due to the stored form."""
     return getattr(error, "error_count", lambda: 0)()
-
-
-def schema_nodes(schema: Any, seen: set[int]) -> Iterator[dict[str, Any]]:
-    """Yield all nodes of a pydantic core schema."""
-    if isinstance(schema, (dict, list, tuple)) and id(schema) not in seen:
-        seen.add(id(schema))
-        if isinstance(schema, dict) and isinstance(schema.get("type"), str):
-            yield schema
-        for each in schema.values() if isinstance(schema, dict) else schema:
-            yield from schema_nodes(each, seen)
-
-
-def field_schemas(part: Any) -> dict[str, Any]:
-    """Return the fields of a model's node by their names."""
-    while "fields" not in part:  # below the model's validators
-        part = part["schema"]
-    fields = part["fields"]
-    return fields if isinstance(fields, dict) else {each["name"]: each for each in fields}
-
-
-def _field_validator(schema: Any, model: Any, name: str) -> Any:
-    """Build a validator from a field's part of a core schema. Raises LookupError if it has none."""
-    from pydantic_core import SchemaValidator
-
-    own = [node for node in schema_nodes(schema, set()) if node.get("cls") is model][0]
-    part = own["schema"]
-    if not own.get("root_model"):
-        part = field_schemas(part)[name]["schema"]
-    whole = {**schema, "schema": part} if schema["type"] == "definitions" else part
-    return SchemaValidator(whole, own.get("config"))
 
 
 def _has_custom_serializer(node: Mapping[str, Any]) -> bool:

@@ -10,7 +10,9 @@ from functools import lru_cache, partial
 from typing import Any, Union
 
 from velocity._core.errors import NOTHING_CHANGED, SchemaError
+from velocity._core.unset import set_names
 from velocity.py.api.typed.expressions import is_constant
+from velocity.py.language.arguments import has_operators
 from velocity.py.schema.coercion import REJECTED
 from velocity.py.schema.differences import (
     MISSING,
@@ -26,7 +28,7 @@ from velocity.py.schema.losses import LossError, is_excluded
 from velocity.py.schema.models import Reader, value_reader
 from velocity.py.schema.native import after_read
 from velocity.py.schema.places import Place
-from velocity.py.schema.stored import PRIMITIVES, Form, is_pydantic
+from velocity.py.schema.stored import PRIMITIVES, Form, codec_of, is_pydantic
 
 _ASSIGNING = frozenset("$set $setOnInsert $addFields $min $max $push $addToSet".split())
 
@@ -50,9 +52,10 @@ class _Assignments:
             for stage in update:
                 yield from self._of_operators(stage, is_stage=True)
                 yield from self._of_expression(stage)
+        elif has_operators(update):
+            yield from self._of_operators(update, is_stage=False)
         elif isinstance(update, Mapping):
             yield from self._of_value(self._root, update, ())
-            yield from self._of_operators(update, is_stage=False)
         else:
             yield from self._of_patch(update, self._exclude_unset)
 
@@ -78,13 +81,15 @@ class _Assignments:
 
     def _of_patch(self, patch: Any, exclude_unset: bool) -> Losses:
         kind, model = type(patch), class_of(self._root.hints[0])
-        was_set = getattr(patch, "model_fields_set", None) if exclude_unset else None
+        was_set = set_names(patch) if exclude_unset and hasattr(patch, "model_fields_set") else None
         own = _place_of(kind, self._root.form)
         for name, value in (fields_for(patch, model) or {}).items():
             stored, place = self._root.child(name)
             if was_set is not None and name not in was_set and name in kind.model_fields:
                 continue
-            if is_excluded(kind, name, value):
+            if is_excluded(kind, name, value) and not (
+                kind is model and _derives(own, patch, name)
+            ):
                 yield Difference((stored,), Cause.EXCLUDED, value)
             if kind is not model and (own.has_serializers or own.has_unstored):
                 yield from _read_back(own.child(name)[1], value, (stored,))
@@ -101,7 +106,27 @@ class _Assignments:
             for each in value:
                 yield from self._of_value(place.element, each, path)
         elif type(value) not in PRIMITIVES or len(place.classes) > 1 or self._root.has_serializers:
-            yield from _read_back(place, value, path)
+            yield from _read_back(place, value, path, _is_untyped(self._root, path))
+
+
+def _derives(place: Place, instance: Any, name: str) -> bool:
+    """Whether a read restores an excluded field from the others."""
+    if read := _reader(place):
+        with suppress(SchemaError, *REJECTED):
+            restored = getattr(read(place.encode(instance)), name)
+            return not any(differences(place.child(name)[1], getattr(instance, name), restored))
+    return False
+
+
+def _is_untyped(place: Place, path: Path) -> bool:
+    """Whether reads return a value as it is stored: within an `Any`, or an allowed extra."""
+    for name in path:
+        parent, place = place.innermost, place.child(name)[1]
+        if not place.hints:
+            codecs = map(codec_of, filter(is_pydantic, parent.classes))
+            has_extras = any(each.extra == "allow" and not each.has_typed_extras for each in codecs)
+            return has_extras or Any in parent.value_hints
+    return place.hints == [Any] and place.validate is None
 
 
 @lru_cache(maxsize=512)
@@ -122,8 +147,8 @@ def _reader(place: Place) -> Reader | None:
     return read if restore is None else lambda stored: read(restore(stored))
 
 
-def _read_back(place: Place, value: Any, path: Path) -> Losses:
-    if (read := _reader(place)) is None:
+def _read_back(place: Place, value: Any, path: Path, is_untyped: bool = False) -> Losses:
+    if (read := value_reader(Any) if is_untyped else _reader(place)) is None:
         return
     with suppress(SchemaError, *REJECTED):  # validation reports it
         written = value if place.validate is None else place.validate(value)

@@ -3,6 +3,7 @@
 from typing import Any
 
 from velocity._core.errors import NOTHING_CHANGED, QueryError
+from velocity._core.unset import set_names
 from velocity.py.schema.binding import Binding
 from velocity.py.schema.stored import codec_of, is_pydantic
 
@@ -25,7 +26,7 @@ def patch_fields(
 
 def _reject_nested_patches(binding: Binding[Any], patch: Any) -> None:
     """An update merges one level, so it would write the unset fields of a nested patch."""
-    for name in getattr(patch, "model_fields_set", ()):
+    for name in set_names(patch) if hasattr(patch, "model_fields_set") else ():
         value, place = getattr(patch, name, None), binding.root.child(name)[1]
         if place.names and not {*place.classes} & {*type(value).__mro__} and _unset_names(value):
             raise QueryError(
@@ -38,9 +39,9 @@ def _reject_nested_patches(binding: Binding[Any], patch: Any) -> None:
 
 
 def _unset_names(patch: Any) -> set[str]:
-    """Return the stored names of the fields that a pydantic instance was built without."""
+    """Return the stored names of the fields that a pydantic instance has no own value for."""
     if not is_pydantic(type(patch)) or not hasattr(patch, "model_fields_set"):
         return set()
     codec = codec_of(type(patch))
-    unset = codec.fields.keys() - patch.model_fields_set
+    unset = codec.fields.keys() - set_names(patch)
     return {codec.stored_name(name, codec.fields[name]) for name in unset}
