@@ -156,8 +156,8 @@ class Handle(PymongoRemedies, ABC):
         return argument
 
     def _plain_filter(self, filter: Any) -> Mapping[str, Any]:
-        filter = checked_filter(filter, self._backend.default)
-        return self._checked(filter) if self._is_legacy else filter  # saves a call
+        made = checked_filter(filter, self._backend.default)
+        return self._checked(made) if self._is_legacy else made  # saves a call
 
 
 class QueryExecutor(Handle):

@@ -41,10 +41,9 @@ class TaskBackend(BaseTaskBackend):  # type: ignore[misc]
             )
         setting = f"TASKS[{alias!r}]['OPTIONS']"
         check_options(setting, self.options, list(DEFAULTS))
-        options = DEFAULTS | dict(self.options)
+        self._queue_options = options = DEFAULTS | dict(self.options)
         self._url = checked_url(f"{setting}['url']", options.pop("url"))
         self._collection = options.pop("collection") or f"django_tasks_{alias}"
-        self._queue_options = options
         self._opened: tuple[velocity.VelocityDB, velocity.Queue] | None = None
 
     @property
