@@ -37,7 +37,8 @@ def _default(instance: Any, name: str, field: Any) -> Any:
     else:
         default = factory(dict(vars(instance))) if _takes_fields(field) else factory()
     if field.validate_default or instance.model_config.get("validate_default"):
-        return _validator(type(instance), name).validate_python(default)
+        model: Any = type(instance)
+        return _validator(model, name).validate_python(default)
     return default
 
 

@@ -63,6 +63,14 @@ def test_an_update_writes_the_defaults_that_were_changed_in_place_and_no_others(
             assert user.model_fields_set == {"name"}
 
 
+def test_a_plain_handle_also_writes_a_change_in_place(db):
+    users = db.create_collection("c")
+    users.put("a", {"name": "Ada", "meta": {"b": 2}})
+    (user := User(name="Bob")).tags.append("new")
+    users.update("a", user)
+    assert users["a"].fields == {"name": "Bob", "meta": {"b": 2}, "tags": user.tags}
+
+
 def test_a_change_in_place_is_checked(db):
     users = db.create_collection("c", type=User)
     users.put("a", user := User(name="Ada"))

@@ -85,7 +85,10 @@ cdef object set_fields(object update):
     names = getattr(update, "model_fields_set", None)
     if not isinstance(names, set) or names >= type(update).model_fields.keys():
         return update
-    return update.model_dump(**{"include": set(names)})  # a keyword of Cython
+    from velocity._core.unset import set_names
+    if (names := set_names(update)) >= type(update).model_fields.keys():
+        return update
+    return update.model_dump(**{"include": names})  # a keyword of Cython
 
 
 cdef dict simple_changes(object update):

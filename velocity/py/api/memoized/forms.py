@@ -8,7 +8,6 @@ fastest. The modules of both are slow to import, and are loaded when a result ne
 from __future__ import annotations
 
 import functools
-import re
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
@@ -69,10 +68,7 @@ class Forms:
         with suppress(SchemaError, UnstorableError):
             return self._checked(result, {bare: value})
         before_commit_wait()
-        try:
-            return self._checked(result, {tagged: _tags().tagged(value)})
-        except SchemaError as error:  # its path is not one of the result
-            raise SchemaError(re.sub(rf"^{tagged}\S*: ", "", str(error))) from None
+        return self._checked(result, {tagged: _tags().tagged(value)})
 
     def _checked(self, result: Any, fields: dict[str, Any]) -> dict[str, Any]:
         codec = Codec()

@@ -13,7 +13,6 @@ import functools
 import inspect
 import os
 import pickle
-import re
 import threading
 import weakref
 from collections.abc import Callable, Coroutine
@@ -44,7 +43,6 @@ if TYPE_CHECKING:
 
 
 _FORMAT = 2  # in the ids. The results of format 1 may have lost their types
-_PARTICULARS = re.compile(r".*: |, got .*|\d+", re.DOTALL)  # of a message, such as an id or a size
 _DONE: Future[bool] = Future()
 _DONE.set_result(False)
 
@@ -169,7 +167,7 @@ class _ResultCache:
         if isinstance(failure, UnstorableError):
             cause = failure.kind
         elif isinstance(failure, VelocityError):
-            cause = failure.code, _PARTICULARS.sub("", failure.problem)
+            cause = failure.code
         with self.lock:
             is_new = cause not in self.reported
             self.reported.add(cause)

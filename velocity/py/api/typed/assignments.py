@@ -7,7 +7,7 @@ Undeclared fields stay in that form, and validation.py finds them in the results
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from functools import lru_cache, partial
-from typing import Any, Union
+from typing import Any, Union, cast
 
 from velocity._core.errors import NOTHING_CHANGED, SchemaError
 from velocity._core.unset import set_names
@@ -76,11 +76,12 @@ class _Assignments:
         if isinstance(value, (Mapping, list, tuple)):
             for each in value.values() if isinstance(value, Mapping) else value:
                 yield from self._of_expression(each)
-        elif is_pydantic(type(value)):
-            yield from _read_back(_place_of(type(value), self._root.form), value, ())
+        elif is_pydantic(kind := cast(Any, type(value))):
+            yield from _read_back(_place_of(kind, self._root.form), value, ())
 
     def _of_patch(self, patch: Any, exclude_unset: bool) -> Losses:
-        kind, model = type(patch), class_of(self._root.hints[0])
+        kind: Any = type(patch)
+        model = class_of(self._root.hints[0])
         was_set = set_names(patch) if exclude_unset and hasattr(patch, "model_fields_set") else None
         own = _place_of(kind, self._root.form)
         for name, value in (fields_for(patch, model) or {}).items():
