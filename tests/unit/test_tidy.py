@@ -138,8 +138,10 @@ def test_python_layer_imports_only_allowed_core_modules():
         "limits",
         "loggers",
         "plurals",
+        "pydantic_schemas",
         "reprs",
         "suggestions",
+        "unset",
         "usage",
         "waiting",
     )

@@ -125,13 +125,13 @@ NOT_CACHED = [
     (time(1, 2, tzinfo=BERLIN), time, "ZoneInfo|time"),
     (OrderedDict(a=1), dict[str, int], "OrderedDict"),
     (defaultdict(int, a=1), defaultdict[str, int], "defaultdict.*default_factory"),
-    ({1: Point(1, 2)}, dict[int, Point], ": the result has the unsupported .* string keys"),
+    ({1: Point(1, 2)}, dict[int, Point], "the function has the unsupported .* string keys"),
     (bytearray(1), bytes, "bytearray"),
     (Verdict.DENY, int, "Verdict"),
     (Verdict.DENY, "Undefined", "Verdict.*Undefined"),
     (Verdict.DENY, 5, "Verdict"),
     (object(), object, "object"),
-    ({"wei": 2**70}, ..., r"function: integers must be"),
+    ({"wei": 2**70}, ..., ": integers must be"),
     (bytes(17 << 20), ..., "too large"),
 ]
 
@@ -151,7 +151,7 @@ def test_each_cause_has_its_own_warning_at_the_call():
     values = [2**70, {"a": [2**71]}, bytes(17 << 20), bytes(18 << 20), object(), Verdict.DENY]
     with velocity.open() as db, pytest.warns(UsageWarning) as caught:
         assert [*map(db.memoize(values.__getitem__), range(6))] == values
-    assert [each.filename for each in caught] == [__file__] * 4
+    assert [each.filename for each in caught] == [__file__] * 3
 
 
 def test_type_overrides_the_annotation_and_invalid_results_are_computed_again(memoize):

@@ -6,7 +6,6 @@ import inspect
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
-from velocity._core.errors import SchemaError
 from velocity._core.foreign import fields_of
 from velocity.py.api.memoized.fidelity import SIMPLE
 from velocity.py.schema.binding import Binding, binding_of
@@ -18,12 +17,8 @@ class ResultType:
     """Raises SchemaError if the hint is unsupported. `module` has the names in its strings."""
 
     def __init__(self, hint: Any, module: str | None) -> None:
-        model = dataclasses.make_dataclass("the result", [("result", hint)], module=module)
-        try:
-            self._binding: Binding[Any] = binding_of(model, (None, None, None), None)
-        except SchemaError as error:  # the application does not know this field
-            message = str(error).replace("field 'result' of ", "")
-            raise SchemaError(message.replace(" of field 'result'", "")) from None
+        model = dataclasses.make_dataclass("the function", [("result", hint)], module=module)
+        self._binding: Binding[Any] = binding_of(model, (None, None, None), None)
 
     def stored(self, result: Any) -> list[Any]:
         """Return the stored value, and the set fields of its models if a read has others."""
