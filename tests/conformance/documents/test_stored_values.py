@@ -183,7 +183,7 @@ WRONG = [
     ({"n": 10**400}, ["n"]),
     ({"when": timedelta(1)}, ["when", "timedelta"]),
     ({"n": {1, 2}}, ["n", "set"]),
-    ({"n": Decimal(1)}, ["n", "Decimal"]),
+    ({"n": Decimal("NaN")}, ["n", "finite"]),
     ({"n": 1j}, ["n", "complex"]),
     ({"n": range(3)}, ["n", "range"]),
     ({"n": {5: 1}}, ["n", "int"]),

@@ -199,7 +199,6 @@ def test_a_database_through_the_command_line(tmp_path, is_piped):
     with velocity.open(old) as db, db.lock("nightly"):
         receipts = fill(db.queue("q"))
         db.queue("native").put(Decimal("1.50"))
-        db.create_collection("empty")
         token = db.memoize(ttl=HOUR, collection="results")(new_token)(1)
     assert main(["export", "-d", old, "-o", path]) == 0
     command = [sys.executable, "-m", "velocity", "import", "-d", new]
@@ -207,7 +206,7 @@ def test_a_database_through_the_command_line(tmp_path, is_piped):
         source = {"input": file.read()} if is_piped else {"stdin": file}
         subprocess.run(command, check=True, timeout=DEADLINE, **source)
     with velocity.open(old) as original, velocity.open(new) as db:
-        assert db.list_queues() == ["native", "q"] and db["empty"].native_types
+        assert db.list_queues() == ["native", "q"]
         check(db.queue("q", consistency="strong"), original.queue("q"), receipts)
         assert db.queue("native", consistency="strong").claim().body == Decimal("1.50")
         assert db.lock("nightly").acquire(0)

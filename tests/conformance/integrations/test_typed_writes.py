@@ -82,6 +82,7 @@ def test_invalid_update_changes_nothing(tasks):
     assert tasks.untyped["a"].version == 1
 
 
+@atomic
 def test_validated_update_is_like_any_other(tasks):
     expires = tasks.untyped["a"].expires
     assert tasks.update("a", SPEND) == 2
@@ -288,6 +289,7 @@ def test_current_date_needs_a_time_zone(db):
     assert times.update("a", {"$currentDate": {"aware": True}}) == 2
 
 
+@atomic
 def test_validated_update_with_a_limit(tasks):
     tasks.put_many((str(n), Task(title="x", credits=1)) for n in range(10))
     assert tasks.update_where({"title": "x"}, SPEND, limit=4) == 4

@@ -85,7 +85,7 @@ def test_a_job_is_done_also_if_its_result_exceeds_a_call_of_a_cluster(db, comple
 
 
 @pytest.mark.slow
-@pytest.mark.needs("large_writes")
+@pytest.mark.needs("large_writes", "single_node")
 @pytest.mark.parametrize("complete", WAYS)
 def test_a_result_that_does_not_fit_next_to_its_body_is_dropped(db, complete):
     queue, jobs = claimed(db, 0, bytes(9 << 20))

@@ -120,7 +120,7 @@ class CollectionTables(CollectionQueries):
                 field, unless it is `_id`.
             auto_id: Generate ids, as `add` does, and store all columns as fields.
             timezone: The time zone for timestamp columns that have none: `"UTC"` or an offset such
-                as `"+02:00"`. With None they remain naive, which requires native types.
+                as `"+02:00"`. With None they remain naive.
             timeout: The time limit of this call, in seconds. None means no limit.
 
         Returns:

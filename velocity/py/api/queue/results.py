@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from velocity._core.codec import Codec
 from velocity._core.errors import (
     MemoryLimitError,
     QueryError,
@@ -54,6 +55,16 @@ def converted(job: Job, result: Any) -> Any:
         return Dropped(error)
 
 
+def encodable(job: Job, result: Any) -> Any:
+    """Drop an invalid result before a commit, whose message a too deep one would truncate."""
+    try:
+        if is_droppable(job, result):
+            Codec().encode({"result": result})
+    except SchemaError as error:
+        return Dropped(error)
+    return result
+
+
 def is_droppable(job: Job, result: Any) -> bool:
     return result is not None and bool(job._keep) and type(result) is not Dropped
 
@@ -85,15 +96,13 @@ def report(job: Job, result: Any) -> None:
 
 
 def fewer_results(results: Mapping[Job, Any], error: Exception) -> dict[Job, Any] | None:
-    """Return the results for the next attempt at a failed commit, or None if it has none.
+    """Return the results for the next attempt at a rejected commit, or None if it has none.
 
-    Those that are invalid by themselves are dropped first. After a rejection, so are all others.
+    Those that are invalid by themselves are dropped first, and then all others.
     """
     jobs = [job for job, result in results.items() if is_droppable(job, result)]
     invalid = {job: Dropped(own) for job in jobs if (own := _rejection(job, results[job]))}
-    if not invalid and isinstance(error, REJECTIONS):
-        invalid = dict.fromkeys(jobs, Dropped(error))
-    return {**results, **invalid} if invalid else None
+    return {**results, **(invalid or dict.fromkeys(jobs, Dropped(error)))} if jobs else None
 
 
 def _rejection(job: Job, result: Any) -> SchemaError | None:

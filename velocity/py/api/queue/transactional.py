@@ -22,6 +22,7 @@ from velocity.py.api.queue.records import Enqueued, Write
 from velocity.py.api.queue.results import (
     REJECTIONS,
     converted,
+    encodable,
     fewer_results,
     is_droppable,
     report,
@@ -105,7 +106,7 @@ def complete(tx: Transaction, job: Job, result: Any) -> None:
         tx._completed = {}
     if is_droppable(job, result):
         tx._ops.extend(())  # the core leaves the commit to Python, which can drop the result
-    tx._completed[job] = converted(job, result)
+    tx._completed[job] = encodable(job, converted(job, result))
 
 
 def is_enlisted(job: Job) -> bool:
@@ -122,7 +123,7 @@ def commit(tx: Transaction, ops: list[Op], results: dict[Job, Any]) -> list[int]
     """Apply the operations together with the completions and the deferred jobs."""
     try:
         versions = _commit(tx, ops, results)
-    except (*REJECTIONS, ValueError) as error:  # no message can hold a cyclic or too deep result
+    except REJECTIONS as error:
         if (fewer := fewer_results(results, error)) is None:
             raise
         return commit(tx, ops, fewer)
