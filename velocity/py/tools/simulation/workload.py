@@ -5,7 +5,7 @@ from collections.abc import Callable, Collection
 from contextlib import suppress
 from typing import Any
 
-from velocity._core.errors import CorruptionError, StorageError, VelocityError
+from velocity._core.errors import CorruptionError, StorageError, UsageWarning, VelocityError
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import METHODS, Access, Target
 from velocity.py.records.query import Query
@@ -118,7 +118,7 @@ def _watch(a: Arguments, db: VelocityDB) -> None:
 
 def _memoize(a: Arguments, db: VelocityDB) -> None:
     id, result = a.id(), a.random.random()
-    with suppress(KeyError):  # another call may have replaced the cached document
+    with suppress(UsageWarning):  # a fault has prevented the write, and warnings are errors
         db.memoize(ttl=1, collection=LOCKS)(lambda id: result)(id)
 
 
