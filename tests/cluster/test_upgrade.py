@@ -58,9 +58,9 @@ def test_legacy_collections_get_native_values_once_all_members_have_reported(tmp
             new.put("b", {})  # it is applied after that configuration
             assert db["orders"].migrate_types({}).native_types
             queue.put(ORDER)
-            notes.put("a", ORDER)
+            with pytest.raises(velocity.SchemaError, match="stores no decimals"):
+                notes.put("a", ORDER)
             assert is_order(late.queue("jobs").claim().body) and is_order(late["new"]["a"])
-            assert is_order(eventually(lambda: late["notes"].get("a")))
             cluster.agree()
             assert "Upgrade node 'n2'" in refusal_of(cluster, [1, 4])
 

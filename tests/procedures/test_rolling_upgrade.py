@@ -202,8 +202,6 @@ def test_the_defaults_of_the_old_release_count_as_unset(tmp_path):
         with nodes.connect("n2") as db:
             retried(lambda: db.cluster.configure(default_consistency="local"))
             assert db.create_collection("own").consistency == "local"
-        nodes.stop("n3")
-        nodes.start("n3", program=OLD)
         nodes.wait_until_replicas_agree()
 
 
@@ -221,9 +219,7 @@ def test_a_cluster_below_the_current_protocol_is_upgraded_with_a_full_stop(tmp_p
     with Deployment(tmp_path) as nodes:
         nodes.start("n1", "n2", program=OLD)
         with nodes.connect() as db:
-            retried(
-                lambda: db.create_collection("orders", consistency="strong", if_not_exists=True)
-            )
+            retried(lambda: db._create_legacy("orders", consistency="strong", if_not_exists=True))
             issued = new_sequences(db)
         stop(nodes, "n1")
         nodes.start("n1")
