@@ -88,7 +88,7 @@ def check_shop(url):
 
 
 def new_items(db):
-    items = db.create_collection("items")
+    items = db.create_collection("items", if_not_exists=True)
     items.create_index("m")
     items.put_many({f"batch{n}": {"n": n} for n in range(8)})
     items.put("single", {"n": 8, "m": 1})
@@ -149,6 +149,8 @@ def test_documents_are_valid_at_each_step_of_a_change(db, url, change, monkeypat
             found.append(invalid_ids(url))
         started(self, event)
 
+    if change.startswith("migrate_types"):
+        db._create_legacy("items")
     new_items(db)
     monkeypatch.setattr(Commands, "started", check_and_start)
     CHANGES[change](db)
