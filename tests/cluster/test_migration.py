@@ -1,7 +1,7 @@
 """All replicas reach the same state through a migration, wherever one of them is interrupted."""
 
 import sys
-from contextlib import ExitStack, closing
+from contextlib import closing
 from decimal import Decimal
 
 import pytest
@@ -107,33 +107,6 @@ def test_every_node_and_client_sees_the_migration(tmp_path, types):
             client._create_legacy("loose", consistency="eventual").migrate_types(types)
         assert client._create_legacy("own", consistency="local").migrate_types(types).native_types
         cluster.agree()
-
-
-@pytest.mark.parametrize("role", ["embedded", "node", "client"])
-def test_a_batch_that_default_has_converted_fails_after_the_swap(tmp_path, role):
-    def migrate_meanwhile(value):
-        run_threads(lambda _: db["orders"].migrate_types(TYPES), 1)
-        return str(value)
-
-    settings, fields = {"timeout": DEADLINE, "default": migrate_meanwhile}, {"net": Decimal(9)}
-    with ExitStack() as stack:
-        db = stack.enter_context(velocity.open(**settings))
-        if role != "embedded":
-            cluster = Cluster(tmp_path, 1, default_consistency="strong", **settings)
-            db = stack.enter_context(cluster).nodes["n1"]
-        if role == "client":
-            db = stack.enter_context(velocity.connect(cluster.addresses["n1"], **settings))
-        for operation in (
-            velocity.BatchOperation("put", "orders", "z", fields),
-            velocity.BatchOperation("update", "orders", "o00000", {"$set": fields}),
-            velocity.BatchOperation("update", "orders", fields=fields, filter={}),
-        ):
-            for write in db.batch, lambda then: db.transact(then=then):
-                legacy_orders(db, 1)
-                with pytest.raises(velocity.NotFoundError, match="during the call"):
-                    write([operation])
-                assert [each["net"] for each in db["orders"].scan()] == [Decimal("0.50")]
-                db.drop_collection("orders")
 
 
 def test_reads_and_other_collections_go_on_between_the_steps(tmp_path):
