@@ -243,8 +243,12 @@ class Merger:
         collection, clock_records = self.db.documents(name), self.db.clock_records(name)
         documents, records = collection.scan(), clock_records.scan()
         while batch := list(islice(documents, BATCH_SIZE)):
-            for document, record in zip(batch, clock_records.get_many(each.id for each in batch)):
-                yield Write(*write_row(document, *clock_of(document, record, self.name)))
+            ids = [each.id for each in batch]
+            clocks, current = clock_records.get_many(ids), collection.get_many(ids)
+            for document, record, now in zip(batch, clocks, current):
+                # A document that was deleted meanwhile must not get the clock of its tombstone.
+                if now is not None or record is None:
+                    yield Write(*write_row(document, *clock_of(document, record, self.name)))
         while batch := list(islice(records, BATCH_SIZE)):
             found = collection.get_many(each.id for each in batch)
             for tombstone in (each for each, document in zip(batch, found) if document is None):
