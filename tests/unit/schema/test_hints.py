@@ -42,12 +42,14 @@ def db():
         yield db
 
 
-@pytest.mark.parametrize("is_dict", [False, True], ids=["dataclass", "TypedDict"])
-@pytest.mark.parametrize("name", FORMS)
-def test_values_read_back_with_their_classes(db, name, is_dict):
+@pytest.mark.parametrize(
+    ("name", "kind"),
+    [(name, "dataclass") for name in FORMS]
+    + [(name, "TypedDict") for name in FORMS if name != "final"],  # it has no final keys
+)
+def test_values_read_back_with_their_classes(db, name, kind):
     hint, valid, invalid = FORMS[name]
-    if is_dict and name == "final":
-        pytest.skip("a TypedDict has no final keys")
+    is_dict = kind == "TypedDict"
     model = TypedDict("Model", {"x": hint}) if is_dict else make_dataclass("Model", [("x", hint)])
     typed = db.create_collection("c", type=model)
     for value in valid:
