@@ -591,9 +591,10 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
                 was changed.
         """
         matching, order = self._query(filter, sort, writes=True)
-        changes, filters, starts = self._update(update, None, exclude_unset, array_filters)
+        changes, filters, starts, is_harmless = self._update(
+            update, None, exclude_unset, array_filters
+        )
         check_filtered_write(matching, changes)
-        is_harmless = self._is_harmless(changes)
         is_simple = return_new and fields is None and filters is None and not (upsert or starts)
         if is_harmless and is_simple and ttl is None and consistency is None and timeout is None:
             claimed = self._binding.try_claim(
@@ -611,11 +612,8 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
             return_new=return_new,
             needs_revision=self._binding.revision is not None,
         )
-
-        def run(of: Collection) -> Document | None:
-            compiled = claim(of, changes, of._plain_filter(matching), filters)
-            return update_first(of, compiled, order, upsert, return_new, ttl)
-
+        write = partial(update_first, sort=order, upsert=upsert, return_new=return_new, ttl=ttl)
+        run = partial(_claim_in, claim, write, changes, matching, filters)
         found = self._atomic("find_one_and_update", run, consistency, timeout)
         return None if found is None else convert(found)
 
@@ -660,11 +658,13 @@ class TypedCollection[T](TypedDocuments[T], MutableMapping[str, T]):  # type: ig
             ConflictError: Other writers kept changing the documents while they were validated.
         """
         matching = self._filter(filter, writes=True)
-        update, filters, starts = self._update(fields, None, exclude_unset, array_filters)
+        update, filters, starts, is_harmless = self._update(
+            fields, None, exclude_unset, array_filters
+        )
         options = given({"limit": limit, "array_filters": filters, "batch_size": batch_size})
         inserts = upsert and limit != 0
         revalidates = type(fields) is dict and not fields
-        is_direct = not revalidates and self._is_harmless(update)
+        is_direct = is_harmless and not revalidates
         if is_direct and not (inserts or starts):
             options |= {"consistency": consistency, "timeout": timeout}
             return self._call("update_where", int, matching, update, **options)
@@ -795,6 +795,18 @@ def _run_as[T](name: str, collection: Collection, function: Callable[[Collection
     else:
         result = function(collection)
     return result
+
+
+def _claim_in(
+    claim: Callable[..., ValidatedClaim],
+    write: Callable[..., Document | None],
+    update: Any,
+    filter: Any,
+    array_filters: Any,
+    of: Collection,
+) -> Document | None:
+    """As a closure, its variables would slow down the claims that do not need it."""
+    return write(of, claim(of, update, of._plain_filter(filter), array_filters))
 
 
 def _validated[T](convert: Callable[[Document], T], document: Document) -> T:

@@ -63,6 +63,8 @@ if TYPE_CHECKING:
 
 Id = str | int | UUID  # other types than str require an id field
 Update = Fields | Sequence[Mapping[str, Any]]  # fields, operators or a pipeline
+# An update, its array filters, the paths whose defaults it needs, and whether it is harmless.
+type StoredUpdate = tuple[Any, Any, list[str], bool]
 
 DEFINITION_LEASE = 1.0  # seconds until a handle notices the indexes and schemas of other processes
 
@@ -242,8 +244,9 @@ class TypedDocuments[T](PymongoRemedies):
 
     def _update(
         self, given: Any, key: str | None, exclude_unset: bool, array_filters: Any
-    ) -> tuple[Any, Any, list[str]]:
-        """Return the stored update and array filters, and the paths whose defaults it needs."""
+    ) -> StoredUpdate:
+        if array_filters is None and self._translations.is_ready(given):
+            return given, None, [], True
         if origins.TRACKED or self._parts or self._marks_parts:
             value = given.get("$set", given) if type(given) is dict else given
             if type(value) is not dict and not (exclude_unset and origins.has_entire_fields(value)):
@@ -256,7 +259,7 @@ class TypedDocuments[T](PymongoRemedies):
             self._review(checks)
         if update is not given:  # otherwise it has only scalars of the declared types
             check_assignments(self._name, self._binding.root, given, exclude_unset)
-        return update, array_filters, starts
+        return update, array_filters, starts, self._is_harmless(update)
 
     @overload
     def get(self, id: Id, default: None = None, *, consistency: Level = None) -> T | None: ...
@@ -366,9 +369,11 @@ class TypedDocuments[T](PymongoRemedies):
                 not read back as it was given. Nothing was changed.
         """
         key = self._binding.key(id)
-        update, filters, starts = self._update(fields, key, exclude_unset, array_filters)
+        update, filters, starts, is_harmless = self._update(
+            fields, key, exclude_unset, array_filters
+        )
         options = {"ttl": ttl, "consistency": consistency}
-        if (is_harmless := self._is_harmless(update)) and not (upsert or starts):
+        if is_harmless and not (upsert or starts):
             return self._call("update", int, key, update, array_filters=filters, **options)
         check_update(update, key)
         write: Callable[..., int] = self._method("update")

@@ -7,7 +7,6 @@ from decimal import Decimal
 from functools import lru_cache, partial
 from typing import Any
 
-from velocity._core.instances import ByShape
 from velocity.py.language.arguments import has_operators
 from velocity.py.schema.field_rules import FieldRule
 from velocity.py.schema.losses import reads_unwanted, unwanted
@@ -22,22 +21,22 @@ def harmless_test(root: FieldRule, place: Place) -> Callable[[Any], bool]:
     It is true if an update keeps every document valid and as validated, or is itself invalid.
     """
 
-    def by_classes(update: dict[str, Any]) -> Callable[[Any], bool] | None:
-        """Most updates only set scalars, whose classes decide for all updates of that shape."""
-        changes = update["$set"] if update.keys() == {"$set"} else update
-        if root.is_recomputed or type(changes) is not dict or not changes:
-            return None
-        for name, value in changes.items():
-            if name not in root.fields or not root.fields[name].is_certain(value):
-                return None
-        return (lambda update: True) if place.excluded.isdisjoint(changes) else None
-
     def is_wanted_and_harmless(update: Any) -> bool:
         parts = _parts(update, place.has_unstored)
         return _is_harmless(root, place, update) and not any(any(unwanted(place, e)) for e in parts)
 
-    test = is_wanted_and_harmless if reads_unwanted(place) else partial(_is_harmless, root, place)
-    return partial(ByShape(by_classes).convert, test)
+    return is_wanted_and_harmless if reads_unwanted(place) else partial(_is_harmless, root, place)
+
+
+def is_harmless_shape(root: FieldRule, place: Place, update: dict[str, Any]) -> bool:
+    """Whether an update only sets fields to values that are harmless by their classes alone."""
+    changes = update["$set"] if update.keys() == {"$set"} else update
+    if root.is_recomputed or type(changes) is not dict or not changes:
+        return False
+    return place.excluded.isdisjoint(changes) and all(
+        name in root.fields and root.fields[name].is_certain(value)
+        for name, value in changes.items()
+    )
 
 
 def _parts(update: Any, has_excluded: bool) -> Iterator[Any]:

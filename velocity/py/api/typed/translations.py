@@ -10,11 +10,13 @@ from typing import Any
 
 from velocity._core.instances import ByShape
 from velocity.py.api.typed.filters import RANGES, stored_condition, stored_filter, stored_sort
+from velocity.py.api.typed.harmless import is_harmless_shape
 from velocity.py.api.typed.scope import PATHS_MAX, Scope, limits_depth
 from velocity.py.api.typed.updates import stored_operand, stored_update
 from velocity.py.language.arguments import BRANCHES, has_operators
 from velocity.py.schema.binding import Binding
 from velocity.py.schema.coercion import stored_value
+from velocity.py.schema.field_rules import FieldRule, rule_of
 from velocity.py.schema.places import Place
 
 Plan = Callable[[Any], Any]
@@ -25,14 +27,19 @@ _ASSIGNMENTS = frozenset("$set $setOnInsert $inc $min $max $push $addToSet".spli
 
 
 class Translations:
-    """Gives the results of `stored_filter`, `stored_sort` and `stored_update` for one scope."""
+    """Gives the results of `stored_filter`, `stored_sort` and `stored_update` for one scope.
 
-    def __init__(self, scope: Scope) -> None:
-        self._scope = scope
+    Attributes:
+        is_ready: Tests whether an update needs no translation, defaults or validation.
+    """
+
+    def __init__(self, scope: Scope, rule: FieldRule) -> None:
+        self._scope, self._rule = scope, rule
         self._copy: Plan = scope.form.encode  # the plan for a value that is in its stored form
         self._filters, self._updates = ByShape(self._filter_plan), ByShape(self._update_plan)
         self._sort = lru_cache(PATHS_MAX)(partial(stored_sort, self._scope))
         self.filter = partial(self._filters.convert, partial(stored_filter, self._scope))
+        self.is_ready = ByShape(self._is_ready).get
 
     def sort(self, sort: Any) -> Any:
         if type(sort) is str:
@@ -45,6 +52,10 @@ class Translations:
         if (plan := self._updates.get(update)) is self._copy:
             return update  # unlike a filter, it is not used after the call
         return plan(update) if plan else stored_update(self._scope, update, id, exclude_unset)
+
+    def _is_ready(self, update: dict[str, Any]) -> bool:
+        is_stored = self._updates.get(update) is self._copy
+        return is_stored and is_harmless_shape(self._rule, self._scope.root, update)
 
     def _filter_plan(self, filter: dict[str, Any]) -> Plan | None:
         return self._plan([self._condition(*each) for each in filter.items()])
@@ -102,8 +113,8 @@ class Translations:
 def translations_of(binding: Binding[Any], kind: type[Scope]) -> Translations:
     """Return the cache that all handles with this binding and this class of scope share."""
     if (translations := binding.translations.get(kind)) is None:
-        translations = Translations(kind(binding.root, binding.form, binding))
-        binding.translations[kind] = translations
+        scope = kind(binding.root, binding.form, binding)
+        translations = binding.translations[kind] = Translations(scope, rule_of(binding.hint))
     return translations
 
 
