@@ -67,6 +67,7 @@ class _Assignments:
             for name, value in changes.items():
                 if operator in ("$push", "$addToSet"):
                     value = value.get("$each", [value]) if isinstance(value, Mapping) else [value]
+                    value = list(value) if type(value) is tuple else value
                 if not is_stage or is_constant(value):
                     path, place = self._root.resolve(str(name))
                     yield from self._of_value(place, value, (*path.split("."),))
