@@ -1,6 +1,6 @@
 """Finds and converts the fields of a model that are stored as native values."""
 
-from collections.abc import Callable, Hashable, Iterator
+from collections.abc import Callable, Hashable
 from datetime import date, datetime, timedelta
 from decimal import Decimal
 from functools import partial
@@ -24,22 +24,59 @@ def native_paths(root: Place) -> dict[str, str]:
 
     type_paths.py describes the result.
     """
-    return dict(_paths(root, "", []))
+    paths = _Paths()
+    paths.add(root, "")
+    if root.element is not root:  # a RootModel of a list
+        paths.add(root, ROOT)
+    return paths.kinds
 
 
-def _paths(place: Place, path: str, outer: list[tuple[Any, str]]) -> Iterator[tuple[str, str]]:
-    if not any(map(_was_text, place.reachable)):
-        return
-    place = place.innermost
-    for hints, ancestor in outer:
-        if hints == place.hints:
-            yield path, f"@{ancestor}"
-            return
-    if _was_text(place) and not place.positions:
-        yield path or ROOT, "|".join(_KINDS[kind] for kind in place.native)
-    positions = {str(position): each for position, each in enumerate(place.positions)}
-    for name, inner in {**place.fields, **positions, ANY_FIELD: place.values}.items():
-        yield from _paths(inner, f"{path}.{name}" if path else name, [*outer, (place.hints, path)])
+class _Paths:
+    """Describes types that contain each other once, because the paths through them are too many.
+
+    Any other type is repeated, so that an error or an additional type concerns only its own path.
+    """
+
+    def __init__(self) -> None:
+        self.kinds: dict[str, str] = {}
+        self._described: dict[Hashable, tuple[int, str]] = {}  # the position here, and the path
+        self._scalars: list[tuple[str, str]] = []  # the kinds of the paths that have an `@`
+
+    def add(self, place: Place, path: str) -> int:
+        """Return the first position in `_described` that the place leads back to."""
+        first = own = len(self._described)
+        if not any(map(_was_text, place.reachable)):
+            return first
+        place, outer_scalars = place.innermost, len(self._scalars)
+        key, kind = frozenset(map(key_of, place.hints)), _kind_of(place)
+        if key in self._described:
+            first, other = self._described[key]
+            self.kinds[path] = f"@{other}"
+            self._scalars += [(path, kind)] if kind else []
+            return first
+        self._described[key] = own, path
+        if kind:
+            self.kinds[path or ROOT] = kind
+        positions = {str(position): each for position, each in enumerate(place.positions)}
+        for name, inner in {**place.fields, **positions, ANY_FIELD: place.values}.items():
+            first = min(first, self.add(inner, f"{path}.{name}" if path else name))
+        if first == own:
+            self._end_recursion(path, own, outer_scalars)
+        return first
+
+    def _end_recursion(self, path: str, described: int, scalars: int) -> None:
+        """Forget the types from a path on. An `@` gets its kind on a path that is a loop longer."""
+        while len(self._described) > described:
+            self._described.popitem()
+        while len(self._scalars) > scalars:
+            inner, kind = self._scalars.pop()
+            loop = next(each for each, other in self.kinds.items() if other == f"@{path}")
+            self.kinds[f"{loop}.{inner.removeprefix(path).lstrip('.')}"] = kind
+
+
+def _kind_of(place: Place) -> str:
+    has_kind = _was_text(place) and not place.positions
+    return "|".join(_KINDS[kind] for kind in place.native) if has_kind else ""
 
 
 def _was_text(place: Place) -> bool:

@@ -2,7 +2,7 @@
 
 It maps paths to types. A path passes through lists, and `*` stands for every field of an object. A
 type is a key of CONVERTERS, or several with `|` between them. For a recursive model it is `@` and
-the path of an ancestor, whose types then apply again.
+the path of another object, whose types then apply again.
 """
 
 from collections.abc import Callable, Mapping
@@ -80,7 +80,9 @@ def checked_types(types: object) -> dict[str, str]:
             "types must be a dict of paths and type names, such as {'price': 'decimal'}, got "
             f"{type(types).__name__}"
         )
-    return {_checked_path(path): _checked_type(path, name) for path, name in types.items()}
+    paths = [*map(_checked_path, types)]
+    objects = {f"@{path[:at]}" for path in paths for at, each in enumerate(path) if each == "."}
+    return {path: _checked_type(path, types[path], objects) for path in paths}
 
 
 def _checked_path(path: object) -> str:
@@ -91,9 +93,9 @@ def _checked_path(path: object) -> str:
     return path
 
 
-def _checked_type(path: str, given: object) -> str:
+def _checked_type(path: str, given: object, objects: set[str]) -> str:
     if isinstance(given, str):
-        if given == "@" or f"@{path}".startswith(f"{given}."):
+        if given == "@" or given in objects:
             return given
         if all(name in CONVERTERS for name in given.lower().split("|")):
             return given.lower()
