@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from velocity._core.document import Document
 from velocity._core.instances import INVALID
 from velocity.py.schema.differences import MISSING, Cause, Difference, differences, value_at
+from velocity.py.schema.hints import is_typed_dict
 from velocity.py.schema.losses import LossError, require_stored, unwanted
 from velocity.py.schema.retained import Retainer, with_untouched
 from velocity.py.values.equality import copied, values_equal
@@ -82,7 +83,7 @@ class ValidatedWrite:
     def of_document(self) -> Any:
         """Return the fields to store for the document that an upsert inserts."""
         require_wanted(self._binding, self._given, {})
-        require_stored(self._undeclared_in_unions(self._given), {})
+        require_stored(self._dropped(self._given), {})
         return self._stable(self._retaining(self._dumped(), self._given, adds_none=True), {})
 
     def of_update(self, old: Mapping[str, Any] | None) -> Any:
@@ -95,7 +96,7 @@ class ValidatedWrite:
         given, root = self._given, self._binding.root
         validated = self._dumped()
         if old is not None and not values_equal(validated, given):
-            require_stored(self._undeclared_in_unions(_changed(given, old)), old)
+            require_stored(self._dropped(_changed(given, old)), old)
             old_validated = None
             with suppress(*INVALID):  # the update repairs the document
                 before = ValidatedWrite(self._binding, self._declared, self._id, old, self._version)
@@ -162,12 +163,15 @@ class ValidatedWrite:
         found = self._differences(value, self._instance)
         return [each for each in found if each.cause is not Cause.VALIDATION]
 
-    def _undeclared_in_unions(self, fields: Any) -> Iterator[Difference]:
-        """Yield the fields of the objects in unions that the member which reads them lacks."""
+    def _dropped(self, fields: Any) -> Iterator[Difference]:
+        """Yield the fields that a hint allows, but that the instance lacks.
+
+        They belong to another member of a union, or are extra items, which msgspec drops.
+        """
         for each in self._losses(fields):
             if each.cause is Cause.UNDECLARED and len(each.path) > 1:
                 parent = self._binding.root.at(".".join(map(str, each.path[:-1])))
-                if len(set(parent.classes)) > 1:
+                if len(set(parent.classes)) > 1 or any(map(is_typed_dict, parent.classes)):
                     yield each
 
     def _differences(self, value: Any, instance: Any) -> list[Difference]:
