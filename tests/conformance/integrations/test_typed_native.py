@@ -5,7 +5,8 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal, localcontext
 from functools import partial
-from typing import Annotated
+from typing import Annotated, Any
+from uuid import UUID
 
 import pytest
 
@@ -226,6 +227,90 @@ def test_a_legacy_collection_keeps_its_strings_until_it_is_migrated(legacy):
     with pytest.raises(QueryError, match="'lines.nett' is not a field"):
         legacy.migrate_types({"lines.nett": "decimal"})
     assert list(legacy.migrate_types().find({"price": {"$gt": 9}, "day": DAY})) == [sale]
+
+
+@pytest.mark.needs("atomic")
+def test_migration_of_many_classes_that_contain_each_other(db):
+    names = [f"Node{n}" for n in range(14)]
+    links = {name.lower(): (f"{name} | None", None) for name in names}
+    models = {name: pydantic.create_model(name, price=(Decimal, ...), **links) for name in names}
+    for model in models.values():
+        model.model_rebuild(_types_namespace=models)
+
+    def nested(price):
+        return {"price": price, "node13": {"price": price, "node2": {"node0": {"price": price}}}}
+
+    db._create_legacy("c", None).put("a", nested("9.10"))
+    migrated = db.collection("c", type=models["Node0"]).migrate_types()
+    assert migrated.untyped["a"] == nested(PRICES[0])
+
+
+@dataclasses.dataclass
+class Sum:
+    left: Decimal | Sum
+    right: Decimal | Sum
+    note: str = ""
+
+
+@dataclasses.dataclass
+class Equation:
+    first: Sum
+    second: Sum
+
+
+@pytest.mark.needs("atomic")
+def test_migration_of_a_union_that_contains_itself(db):
+    def term(number):
+        return {"left": number, "right": {"left": {"left": number}, "right": number}, "note": "1"}
+
+    db._create_legacy("c", None).put("a", {"first": term("2"), "second": term("2")})
+    migrated = db.collection("c", type=Equation).migrate_types({"first.note": "decimal"})
+    converted = term(Decimal(2))
+    assert migrated.untyped["a"] == {"first": converted | {"note": 1}, "second": converted}
+
+
+@pytest.mark.needs("atomic")
+def test_migration_of_a_root_model_of_a_list(db):
+    model = pydantic.RootModel[list[pydantic_model("Line", [("net", Decimal)])]]
+    db._create_legacy("c", None).put("a", {"root": [{"net": "9.10"}]})
+    migrated = db.collection("c", type=model).migrate_types()
+    assert migrated.untyped["a"] == {"root": [{"net": PRICES[0]}]}
+
+
+@pytest.mark.parametrize("library", ["dataclass", "pydantic"])
+@pytest.mark.parametrize(
+    ("native", "text"),
+    [(Decimal(42), "42"), (DAY, str(DAY)), (NOON, NOON.isoformat()), (timedelta(1), "P1D")],
+    ids=str,
+)
+def test_a_union_keeps_strings_and_native_values_apart(db, library, native, text):
+    kind, token = type(native), UUID(int=1)
+    inner = LIBRARIES[library]("Inner", [("items", list[str | kind])])
+    fields = [("value", kind | str), ("inner", inner), ("token", UUID | str)]
+    model = LIBRARIES[library]("Model", fields)
+    cells = db.create_collection("c", type=model)
+    for value, other in (text, native), (native, text):
+        cell = model(value=value, inner=inner(items=[value, other]), token=token)
+        cells.put("a", cell)
+        assert cells["a"] == cell
+        cells.update("a", {"value": other, "inner": inner(items=[other])})
+        assert cells["a"] == model(value=other, inner=inner(items=[other]), token=token)
+
+
+@pytest.mark.parametrize("hint", [Any, list, list[Any]], ids=str)
+def test_a_tuple_without_a_declared_type_is_rejected(db, define, hint):
+    model = define(value=hint, pair=tuple[int, int])
+    cells = db.create_collection("c", type=model)
+    cells.put("a", model(value=[0], pair=(1, 2)))
+    for write in (
+        lambda: cells.put("a", model(value=[(1, 2)], pair=(1, 2))),
+        lambda: cells.update("a", {"value": [(1, 2)]}),
+        lambda: cells.update("a", {"$push": {"value": (1, 2)}}),
+    ):
+        with pytest.raises(SchemaError, match="the tuple in 'value' would read back as a list"):
+            write()
+    cells.update("a", {"$push": {"value": {"$each": (1, 2)}}, "$set": {"pair": (3, 4)}})
+    assert cells["a"] == model(value=[0, 1, 2], pair=(3, 4))
 
 
 def test_schema_types_and_defaults(db):

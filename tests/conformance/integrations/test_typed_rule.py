@@ -3,7 +3,7 @@
 import dataclasses
 import enum
 import itertools
-from datetime import date
+from datetime import time
 from decimal import Decimal
 from typing import Annotated, Any, Literal, NotRequired, TypedDict
 from uuid import UUID, uuid4
@@ -44,7 +44,7 @@ class Order(BaseModel):
     others: list[Payment] = []
     pair: tuple[int, Payment] | None = None
     extra: Any = None
-    due: date | str = ""
+    due: time | str = ""
 
 
 class Charge(BaseModel):
@@ -300,7 +300,9 @@ def test_the_defaults_of_a_schema_take_precedence(db):
         ({"pair": (1, Transfer())}, "does not declare the field 'pair.reference'"),
         ({"payment": Cash()}, "the Cash in 'payment' would read back as a Payment"),
         ({"extra": {"key": UUID(int=1)}}, "the UUID in 'extra.key' would read back as a str"),
-        ({"due": "2027-01-04"}, "the str in 'due' would read back as a date"),
+        ({"extra": (1, 2)}, "the tuple in 'extra' would read back as a list"),
+        ({"extra": {"at": [(1, 2)]}}, "the tuple in 'extra.at' would read back as a list"),
+        ({"due": "12:00:00"}, "the str in 'due' would read back as a time"),
     ],
 )
 def test_a_value_that_reads_back_as_another_is_rejected(db, changes, message):
@@ -496,6 +498,29 @@ def test_a_unique_index_on_the_strings_of_decimals_is_rejected(db):
     with pytest.raises(UniqueError):
         items.add({"size": 2, "price": "1.00"})
     assert items.count({"price": 1}) == 1
+
+
+def test_extra_items_that_msgspec_drops_are_rejected(db):
+    msgspec = pytest.importorskip("msgspec")
+    extensions = pytest.importorskip("typing_extensions")
+    counts = extensions.TypedDict("Counts", {"name": str}, extra_items=int)
+    model = msgspec.defstruct("Report", [("counts", counts), ("earlier", list[counts], [])])
+    reports, more = db.create_collection("c", type=model), {"name": "n", "hits": 1}
+    reports.untyped.put("a", {"counts": {"name": "n", "foreign": 1}})
+    for write in (
+        lambda: reports.put("a", model(more)),
+        lambda: reports.update("a", {"counts": more}),
+        lambda: reports.update("a", {"$inc": {"counts.hits": 1}}),
+        lambda: reports.update("a", {"$push": {"earlier": more}}),
+        lambda: reports.update("b", {"counts": more}, upsert=True),
+        lambda: reports.update_where({}, [{"$set": {"counts.hits": 1}}]),
+        lambda: reports.find_one_and_update({}, {"$set": {"counts.hits": 1}}),
+        lambda: reports.find_one_and_update({}, {"counts": more}),
+    ):
+        with pytest.raises(SchemaError, match=r"\.hits'"):
+            write()
+    reports.update("a", {"$set": {"counts.name": "m"}})
+    assert [each["counts"] for each in reports.untyped.values()] == [{"name": "m", "foreign": 1}]
 
 
 @pytest.mark.slow

@@ -1,8 +1,9 @@
 """A write raises if a serializer would change a stored value."""
 
 import math
+from collections.abc import Sequence
 from datetime import UTC, datetime
-from typing import Annotated, Any
+from typing import Annotated
 
 import pytest
 
@@ -36,7 +37,7 @@ class Faithful(pydantic.BaseModel):
     at: Annotated[datetime, pydantic.PlainSerializer(datetime.timestamp)]
     ratio: Annotated[float, pydantic.PlainSerializer(str)] = math.nan
     name: Annotated[str, pydantic.AfterValidator(str.lower), pydantic.PlainSerializer(str)] = ""
-    extra: Any = (1, 2)
+    extra: Sequence[int] = (1, 2)
 
 
 @pytest.fixture(params=[{}, {"default": str}], ids=str)

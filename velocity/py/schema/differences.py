@@ -82,6 +82,8 @@ def differences(
     elif isinstance(written, _SEQUENCES) and isinstance(read, _SEQUENCES):
         if len(written) != len(read):
             yield Difference(path, Cause.SERIALIZER if is_serialized else Cause.VALIDATION, written)
+        elif _loses_class(place, written, read):
+            yield Difference(path, Cause.STORED_FORM, written, kind)
         for position, pair in enumerate(zip(written, read, strict=False)):
             inner = place.child(str(position))[1]
             yield from differences(inner, *pair, (*path, position), is_serialized)
@@ -172,6 +174,15 @@ def _cause(place: Place, written: Any, read: Any) -> Cause:
     is_converted = type(written) is not type(read)
     has_values = written is not None and read is not None
     return Cause.STORED_FORM if is_accepted and is_converted and has_values else Cause.VALIDATION
+
+
+def _loses_class(place: Place, written: Any, read: Any) -> bool:
+    """All sequences are stored as lists, so only a hint that names one class can restore it."""
+    if isinstance(written, type(read)):
+        return False
+    if not place.hints or Any in place.hints:
+        return type(read) is list
+    return place.declares(written) and place.declares(read)
 
 
 def _is_equal(written: Any, read: Any) -> bool:

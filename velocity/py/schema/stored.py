@@ -30,6 +30,7 @@ _PLAIN_NODES = frozenset(
     "model model-fields model-field default nullable definitions definition-ref list dict str int "
     "float bool none literal datetime date decimal uuid".split()
 )
+_SAME_IN_JSON = [{str, kind} for kind in (Decimal, date, datetime, timedelta)]
 _CUSTOM_SETTINGS = "serialization validation_alias serialization_alias custom_init".split()
 
 
@@ -308,6 +309,8 @@ class PydanticCodec:
 
             with suppress(TypeError, ValueError):
                 made = validator.validate_json(to_json(value), **self._validation)
+                with suppress(TypeError, ValueError, AttributeError):  # it may expect JSON
+                    made = _as_stored(made, self.validate_field(name, value))
                 if value in (dumped := self.dump_field(name, made, NATIVE), as_strings(dumped)):
                     return made
         return validator.validate_python(value, strict=False, **self._validation)
@@ -331,9 +334,10 @@ class PydanticCodec:
                 raise min(error, other, key=_error_count) from None
         if self._is_ambiguous:
             with suppress(TypeError, ValueError):
-                from_json = self._from_json(given)
-                if from_json != instance and self._is_better(from_json, instance, value):
-                    return from_json
+                if (from_json := self._from_json(given)) != instance:
+                    from_json = _as_stored(from_json, instance)
+                    if self._is_better(from_json, instance, value):
+                        return from_json
         return instance
 
     def dump(self, instance: Any, form: Form) -> Any:
@@ -419,6 +423,27 @@ class PydanticCodec:
 
 
 codec_of: Callable[[Any], PydanticCodec] = lru_cache(maxsize=512)(PydanticCodec)
+
+
+def _as_stored(from_json: Any, from_python: Any) -> Any:
+    """Return the result of JSON mode, with the strings and native values of Python mode.
+
+    JSON has strings for both, so it cannot tell which member of `Decimal | str` was stored.
+    """
+    kind: Any = type(from_json)
+    if kind is not type(from_python):
+        return from_python if {kind, type(from_python)} in _SAME_IN_JSON else from_json
+    if kind in PRIMITIVES or from_json == from_python:
+        return from_json
+    if kind in (list, tuple, deque) and len(from_json) == len(from_python):
+        return kind(map(_as_stored, from_json, from_python))
+    if kind is dict:
+        return {key: _as_stored(each, from_python.get(key)) for key, each in from_json.items()}
+    if is_pydantic(kind) or dataclasses.is_dataclass(kind):
+        for name in attributes_of(kind) if dataclasses.is_dataclass(kind) else kind.model_fields:
+            made = _as_stored(getattr(from_json, name), getattr(from_python, name))
+            object.__setattr__(from_json, name, made)  # it may be frozen
+    return from_json
 
 
 def _error_count(error: Exception) -> float:
