@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from velocity.py.schema import hints
 from velocity.py.schema.model_fields import declared_fields
-from velocity.py.schema.models import Reader, value_reader
+from velocity.py.schema.models import Reader, library_of, value_reader
 from velocity.py.schema.places import Place
 from velocity.py.schema.stored import NATIVE, codec_of, is_pydantic
 from velocity.py.values.equality import copied, values_equal
@@ -33,7 +33,7 @@ class FieldRule:
         read: Validates a stored value. None if that takes the entire document.
         default: The value that reads give to a missing field, COMPUTED, or MISSING if required.
         is_plain: Whether it has no constraints or validators in addition to its type.
-        library: That of the enclosing model, as in `_library_of`.
+        library: That of the enclosing model, as in `library_of`.
     """
 
     def __init__(
@@ -81,7 +81,7 @@ class FieldRule:
     @cached_property
     def fields(self) -> dict[str, FieldRule]:
         """The rules of a model's fields by their stored names. Empty if these are not known."""
-        library = _library_of(self.kind)
+        library = library_of(self.kind)
         if library is None or (library == "pydantic" and self._member is not self.kind):
             return {}
         is_separable = self.is_plain and self._library in (library, "standard")
@@ -158,14 +158,6 @@ def _document_rule(model: Any) -> FieldRule:
     return FieldRule(model, value_reader(model), MISSING, True, "standard")
 
 
-def _library_of(kind: Any) -> str | None:
-    if is_pydantic(kind):
-        return "pydantic"
-    if hasattr(kind, "__struct_fields__"):
-        return "msgspec"
-    return "standard" if dataclasses.is_dataclass(kind) or hints.is_typed_dict(kind) else None
-
-
 def _config_of(model: Any) -> Any:
     return model.model_config if hasattr(model, "model_config") else model.__pydantic_config__
 
@@ -230,7 +222,7 @@ def _pydantic(model: Any, is_separable: bool) -> Iterator[tuple[str, FieldRule]]
 
 def _others(member: Any, is_separable: bool) -> Iterator[tuple[str, FieldRule]]:
     model = hints.class_of(member)
-    library = _library_of(model)
+    library = library_of(model)
     for name, hint, value, factory, _ in declared_fields(member):
         default = _default(value, factory)
         read: Reader | None = None

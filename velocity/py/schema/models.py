@@ -53,7 +53,7 @@ def reader_of[T](model: type[T]) -> Callable[[Mapping[str, Any]], T]:
     the type or one of its hints is unsupported.
     """
     found = hints.members(model)
-    if len(found) != 1 or not _is_model(hints.class_of(found[0])):
+    if len(found) != 1 or not library_of(hints.class_of(found[0])):
         raise SchemaError(
             "type must be a dataclass, pydantic model, msgspec Struct or TypedDict, got "
             f"{model!r:.80}"
@@ -75,16 +75,20 @@ def value_reader(hint: Any) -> Reader:
     return _Readers().complete(hint, is_strict=False)
 
 
-def _is_model(kind: Any) -> bool:
-    has_fields = dataclasses.is_dataclass(kind) or hasattr(kind, "__struct_fields__")
-    return has_fields or is_pydantic(kind) or hints.is_typed_dict(kind)
+def library_of(kind: Any) -> str | None:
+    """Return the library that defines a model, or None if the class is not one."""
+    if is_pydantic(kind):
+        return "pydantic"
+    if hasattr(kind, "__struct_fields__"):
+        return "msgspec"
+    return "standard" if dataclasses.is_dataclass(kind) or hints.is_typed_dict(kind) else None
 
 
 def _msgspec_reads(kind: type) -> bool:
     """Whether msgspec.convert builds a class from its stored form, as our own reader does."""
     from msgspec.inspect import CustomType, type_info
 
-    if _is_model(kind):
+    if library_of(kind):
         return _is_plain_struct(kind) and not hints.implies_arguments(kind)  # it would use Any
     return hints.is_named_tuple(kind) or not isinstance(type_info(kind), CustomType)
 
@@ -179,7 +183,7 @@ class _Readers:
             return _unchanged
         if kind is None:
             return _literal(values) if (values := hints.literal_values(member)) else None
-        if _is_model(kind):
+        if library_of(kind):
             return self._of_model(member, kind)
         if issubclass(kind, Enum):
             return kind  # type: ignore[no-any-return]
@@ -328,8 +332,7 @@ def _may_be_string(member: Any) -> bool:
 
 def _tags(member: Any) -> Reader:
     """Return a test of a class's Literal fields, which rules it out before nested ones are read."""
-    kind = hints.class_of(member)
-    if is_pydantic(kind) or not (dataclasses.is_dataclass(kind) or hints.is_typed_dict(kind)):
+    if library_of(hints.class_of(member)) != "standard":
         return _unchanged
     found = {name: hints.members(hint) for name, hint in hints.field_hints(member).items()}
     values = {name: hints.literal_values(*each) for name, each in found.items() if len(each) == 1}

@@ -94,7 +94,7 @@ def before_write(root: Place) -> Convert | None:
     def convert_at(place: Place) -> Convert | None:
         return partial(_declared, place) if place.native else None
 
-    return _converter(root, convert_at, {}, [])
+    return _converter(root, convert_at, {})
 
 
 def after_read(root: Place) -> Convert | None:
@@ -103,7 +103,7 @@ def after_read(root: Place) -> Convert | None:
     def convert_at(place: Place) -> Convert | None:
         return partial(_duration, place) if timedelta in place.native else None
 
-    return _converter(root, convert_at, {}, [])
+    return _converter(root, convert_at, {})
 
 
 def _declared(place: Place, value: Any) -> Any:
@@ -121,22 +121,18 @@ def _duration(place: Place, value: Any) -> Any:
 def _converter(
     place: Place,
     convert_at: Callable[[Place], Convert | None],
-    models: dict[Hashable, Convert | None],
-    known: list[tuple[Any, Convert]],
+    known: dict[Hashable, Convert | None],
 ) -> Convert | None:
     """Return a function that visits only the places that have a conversion, if there are any.
 
-    `models` has the function of each model that was visited, and `known` those of the ancestors.
+    `known` has the functions of the visited models, and of the containers around this place.
     """
     place = place.innermost
     key = *map(key_of, place.hints), place.in_pydantic, place.native
-    if key in models:
-        return models[key]
+    if key in known:
+        return known[key]
     if not any(map(convert_at, place.reachable)):
-        return models.setdefault(key, None) if place.names else None
-    for hints, ancestor in known:
-        if hints == place.hints:
-            return ancestor
+        return known.setdefault(key, None) if place.names else None
 
     def convert(value: Any) -> Any:
         if type(value) is list:
@@ -150,10 +146,10 @@ def _converter(
                 made[name] = inner(value[name])
         return made
 
-    if place.names:
-        models[key] = convert
-    known = [*known, (place.hints, convert)]
-    below = partial(_converter, convert_at=convert_at, models=models, known=known)
+    known[key] = convert
+    below = partial(_converter, convert_at=convert_at, known=known)
     own, values, positions = convert_at(place), below(place.values), [*map(below, place.positions)]
     fields = [(name, inner) for name, each in place.fields.items() if (inner := below(each))]
+    if not place.names:  # the items of another such container may have a serializer
+        del known[key]
     return Keep(place.native[0], convert) if place.native else convert

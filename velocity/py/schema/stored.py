@@ -71,12 +71,11 @@ class Form(Encoder):
         self.default = default
 
     def in_pydantic(self, value: Any) -> Any:
-        """Like `encode`, for a part of a pydantic model. Raises SchemaError for a secret."""
-        return self.with_seconds(self.encode(value, INFER))
+        """Like `encode`, for a part of a pydantic model. Raises SchemaError for a secret.
 
-    def with_seconds(self, encoded: Any) -> Any:
-        """Convert the timedeltas of a pydantic model, which stay until it has validated them."""
-        return NATIVE.encode(encoded)
+        Timedeltas stay until pydantic has validated them, so a second pass converts them.
+        """
+        return NATIVE.encode(self.encode(value, INFER))
 
     def _encoder_of(self, value: Any) -> Attributes | Callable[[Any, Any], Any]:
         """Return the encoder for all values of this one's class."""
@@ -93,7 +92,7 @@ class Form(Encoder):
             return lambda value, json: seconds_of(value) if json is FOREIGN else value
         if is_pydantic(kind):
             dump = codec_of(kind).dump
-            return lambda value, json: self.with_seconds(dump(value, self))
+            return lambda value, json: NATIVE.encode(dump(value, self))
         if dataclasses.is_dataclass(kind):
             return Attributes(attributes_of(kind))
         if isinstance(getattr(kind, "__struct_fields__", None), tuple):
@@ -374,7 +373,7 @@ class PydanticCodec:
                 for each in (dump(include={name}), dump(include={name}, mode="json"))
             )
         python = value if python is INFER or self._is_dataclass else python
-        return form.with_seconds(form.encode(python, json))
+        return NATIVE.encode(form.encode(python, json))
 
     def _usual_form(self, instance: Any, form: Form) -> Any:
         if self._is_dataclass:
