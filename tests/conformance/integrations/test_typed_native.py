@@ -278,23 +278,30 @@ def test_migration_of_a_root_model_of_a_list(db):
 
 
 @pytest.mark.parametrize("library", ["dataclass", "pydantic"])
-@pytest.mark.parametrize(
-    ("native", "text"),
-    [(Decimal(42), "42"), (DAY, str(DAY)), (NOON, NOON.isoformat()), (timedelta(1), "P1D")],
-    ids=str,
-)
-def test_a_union_keeps_strings_and_native_values_apart(db, library, native, text):
-    kind, token = type(native), UUID(int=1)
-    inner = LIBRARIES[library]("Inner", [("items", list[str | kind])])
-    fields = [("value", kind | str), ("inner", inner), ("token", UUID | str)]
+@pytest.mark.parametrize("native", [Decimal(42), DAY, NOON, timedelta(1)], ids=str)
+def test_a_native_value_in_one_union_does_not_change_how_another_is_read(db, library, native):
+    either, token = str | type(native), UUID(int=1)
+    inner = LIBRARIES[library]("Inner", [("items", list[either])])
+    fields = [("value", either), ("inner", inner), ("token", UUID | str)]
     model = LIBRARIES[library]("Model", fields)
     cells = db.create_collection("c", type=model)
-    for value, other in (text, native), (native, text):
+    for value, other in ("text", native), (native, "text"):
         cell = model(value=value, inner=inner(items=[value, other]), token=token)
         cells.put("a", cell)
         assert cells["a"] == cell
         cells.update("a", {"value": other, "inner": inner(items=[other])})
         assert cells["a"] == model(value=other, inner=inner(items=[other]), token=token)
+
+
+@pytest.mark.needs("atomic")
+@pytest.mark.parametrize("library", ["dataclass", "pydantic"])
+def test_the_string_of_a_legacy_date_in_a_union_with_str_reads_as_a_date(db, library):
+    model = LIBRARIES[library]("Model", [("due", date | str), ("price", Decimal)])
+    stored = {"due": str(DAY), "price": "9.10"}
+    db._create_legacy("c", None).put_many({"a": stored, "b": stored | {"foreign": 1}})
+    legacy, expected = db.collection("c", type=model), [model(due=DAY, price=PRICES[0])] * 2
+    assert list(legacy.values()) == expected
+    assert list(legacy.migrate_types().values()) == expected
 
 
 @pytest.mark.parametrize("hint", [Any, list, list[Any]], ids=str)

@@ -174,7 +174,7 @@ def test_an_attribute_does_not_hide_the_type_of_its_name(db, model):
     assert c["a"].date == date(2027, 1, 4)
 
 
-def test_a_string_stays_one_in_any_order_of_a_union(db):
+def test_a_string_is_read_as_the_first_member_that_accepts_it(db):
     @dataclasses.dataclass
     class Cell:
         text: str | Decimal = ""
@@ -182,5 +182,7 @@ def test_a_string_stays_one_in_any_order_of_a_union(db):
 
     cells = db.create_collection("c", type=Cell)
     for value in "42", Decimal(42):
-        cells.put("a", Cell(value, value))
-        assert cells["a"] == Cell(value, value)
+        cells.put("a", Cell(text=value))
+        assert cells["a"].text == value
+    with pytest.raises(SchemaError, match=r"would read back as a Decimal\. "):
+        cells.put("a", Cell(number="42"))

@@ -3,7 +3,7 @@
 import dataclasses
 import enum
 import itertools
-from datetime import time
+from datetime import date
 from decimal import Decimal
 from typing import Annotated, Any, Literal, NotRequired, TypedDict
 from uuid import UUID, uuid4
@@ -44,7 +44,7 @@ class Order(BaseModel):
     others: list[Payment] = []
     pair: tuple[int, Payment] | None = None
     extra: Any = None
-    due: time | str = ""
+    due: date | str = ""
 
 
 class Charge(BaseModel):
@@ -302,7 +302,7 @@ def test_the_defaults_of_a_schema_take_precedence(db):
         ({"extra": {"key": UUID(int=1)}}, "the UUID in 'extra.key' would read back as a str"),
         ({"extra": (1, 2)}, "the tuple in 'extra' would read back as a list"),
         ({"extra": {"at": [(1, 2)]}}, "the tuple in 'extra.at' would read back as a list"),
-        ({"due": "12:00:00"}, "the str in 'due' would read back as a time"),
+        ({"due": "2027-01-04"}, "the str in 'due' would read back as a date"),
     ],
 )
 def test_a_value_that_reads_back_as_another_is_rejected(db, changes, message):

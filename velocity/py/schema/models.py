@@ -158,8 +158,7 @@ class _Readers:
             reader = self._of_member(others[0])
             return reader if len(found) == 1 else Keep(NoneType, reader)
         exact = _EXACT.intersection(map(hints.class_of, found))
-        # These also accept strings and numbers, which are not their own stored form.
-        others.sort(key=lambda each: (each is timedelta, each in (Decimal, date)))
+        others.sort(key=lambda each: each is timedelta)  # which also accepts numbers and strings
         for each in others:
             if hints.key_of(each) not in self._tags:
                 self._tags[hints.key_of(each)] = _tags(each)

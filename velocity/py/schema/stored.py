@@ -30,7 +30,7 @@ _PLAIN_NODES = frozenset(
     "model model-fields model-field default nullable definitions definition-ref list dict str int "
     "float bool none literal datetime date decimal uuid".split()
 )
-_SAME_IN_JSON = [{str, kind} for kind in (Decimal, date, datetime, timedelta)]
+_STRINGS_IN_JSON = Decimal, date, datetime, timedelta
 _CUSTOM_SETTINGS = "serialization validation_alias serialization_alias custom_init".split()
 
 
@@ -161,6 +161,17 @@ def as_strings(encoded: Any) -> Any:
     if isinstance(encoded, datetime) and encoded.tzinfo is None:
         return encoded.isoformat()
     return _json_form(encoded, INFER) if isinstance(encoded, timedelta) else written(encoded)
+
+
+def _stands_for(stored: Any, encoded: Any) -> bool:
+    """Whether a stored form equals another, but for strings in place of some native values."""
+    if stored == encoded:
+        return True
+    if type(stored) is type(encoded) is dict and stored.keys() == encoded.keys():
+        return all(_stands_for(each, encoded[name]) for name, each in stored.items())
+    if type(stored) is type(encoded) is list and len(stored) == len(encoded):
+        return all(map(_stands_for, stored, encoded))
+    return bool(stored == as_strings(encoded))
 
 
 def _json_form(value: Any, json: Any) -> Any:
@@ -310,7 +321,7 @@ class PydanticCodec:
                 made = validator.validate_json(to_json(value), **self._validation)
                 with suppress(TypeError, ValueError, AttributeError):  # it may expect JSON
                     made = _as_stored(made, self.validate_field(name, value))
-                if value in (dumped := self.dump_field(name, made, NATIVE), as_strings(dumped)):
+                if _stands_for(value, self.dump_field(name, made, NATIVE)):
                     return made
         return validator.validate_python(value, strict=False, **self._validation)
 
@@ -410,9 +421,10 @@ class PydanticCodec:
 
     def _is_better(self, from_json: Any, from_python: Any, value: Any) -> bool:
         """Whether to prefer the result of JSON mode. It may have made a string of a datetime."""
-        if value in (usual := self._usual_form(from_json, NATIVE), as_strings(usual)):
+        if _stands_for(value, usual := self._usual_form(from_json, NATIVE)):
             return True
-        return is_stored_form(value) and as_strings(self._usual_form(from_python, NATIVE)) != value
+        other = self._usual_form(from_python, NATIVE)  # it has the defaults, and no foreign fields
+        return _stands_for(other, usual) or (is_stored_form(value) and as_strings(other) != value)
 
     def _restores(self, value: Any, instance: Any) -> bool:
         try:
@@ -425,13 +437,10 @@ codec_of: Callable[[Any], PydanticCodec] = lru_cache(maxsize=512)(PydanticCodec)
 
 
 def _as_stored(from_json: Any, from_python: Any) -> Any:
-    """Return the result of JSON mode, with the strings and native values of Python mode.
-
-    JSON has strings for both, so it cannot tell which member of `Decimal | str` was stored.
-    """
+    """Return the result of JSON mode, with the native values that it has read as strings."""
     kind: Any = type(from_json)
     if kind is not type(from_python):
-        return from_python if {kind, type(from_python)} in _SAME_IN_JSON else from_json
+        return from_python if kind is str and type(from_python) in _STRINGS_IN_JSON else from_json
     if kind in PRIMITIVES or from_json == from_python:
         return from_json
     if kind in (list, tuple, deque) and len(from_json) == len(from_python):
