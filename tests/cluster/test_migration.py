@@ -1,7 +1,9 @@
 """All replicas reach the same state through a migration, wherever one of them is interrupted."""
 
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
+from dataclasses import replace
 from decimal import Decimal
 
 import pytest
@@ -12,7 +14,7 @@ from support.cluster.followers import Follower, call, create
 from support.crash.files import image
 from support.migrating import TYPES, is_migrated, legacy_orders
 from support.threads import run_threads
-from support.waiting import DEADLINE
+from support.waiting import DEADLINE, eventually
 from velocity.py.cluster.state.replica import Failure
 
 pytestmark = pytest.mark.slow
@@ -130,3 +132,54 @@ def test_reads_and_other_collections_go_on_between_the_steps(tmp_path):
         assert len(steps) > 2 and is_migrated(other, count=3000)
         assert velocity.restore(tmp_path / "backup", tmp_path / "restored") == 3000 + len(steps)
         cluster.agree()
+
+
+@pytest.fixture
+def cluster(tmp_path):
+    """Only n1 and n2 are running, and n3 has missed the migration of a quorum collection."""
+    with Cluster(tmp_path, 3, timeout=DEADLINE, default_consistency="quorum") as made:
+        orders = legacy_orders(made.nodes["n1"])
+        made.agree()
+        made.stop("n3")
+        orders.migrate_types(TYPES)
+        made.agree()
+        yield made
+
+
+def restart_patiently(cluster, name):
+    """Start a node that begins no election, and does not give up waiting for a leader."""
+    config = cluster.config(name)
+    config = replace(config, cluster=replace(config.cluster, election_timeout=60))
+    cluster.nodes[name] = velocity.VelocityDB(config)
+    return cluster.nodes[name]
+
+
+def test_a_lookup_after_a_restart_waits_for_a_leader(cluster):
+    for name in ("n1", "n2"):
+        cluster.stop(name)
+    late = restart_patiently(cluster, "n3")
+    with (
+        velocity.connect(cluster.addresses["n3"], timeout=DEADLINE) as client,
+        ThreadPoolExecutor() as pool,
+    ):
+        lookups = [pool.submit(db.collection, "orders") for db in (late, client)]
+        for name in ("n1", "n2"):
+            cluster.start(name)
+        for each in lookups:
+            assert each.result(DEADLINE)["o00007"]["net"] == Decimal("7.50")
+
+
+def test_a_restarted_node_returns_an_old_handle_only_without_a_leader(cluster):
+    for name in ("n1", "n2"):
+        cluster.stop(name)
+    late = cluster.start("n3")
+    assert late["orders"].get("o00007", consistency="local")["net"] == "7.50"
+    with late._backend.node._apply_lock:
+        cluster.start("n1")
+        eventually(late.cluster.leader)
+        with (
+            velocity.connect(cluster.addresses["n3"], timeout=0.5) as client,
+            pytest.raises(velocity.UnavailableError),
+        ):
+            client.collection("orders")
+    assert is_migrated(late)

@@ -127,6 +127,9 @@ class ConsistencyRouter(EmbeddedBackend):
 
     def collection(self, name: str) -> Collection:
         part = self.part_of(name)
+        if part is self._replicated and not self.node.has_caught_up:
+            self.node.catch_up(self._config.timeout)
+            part = self.part_of(name)
         if part is None:
             try:
                 return self.local_collection(name)

@@ -47,10 +47,12 @@ from velocity.py.cluster.state.machine import DocumentStateMachine
 from velocity.py.cluster.state.replica import Reply
 from velocity.py.config.cluster import ClusterConfig, holder_of
 from velocity.py.records.enums import VOTERS_FEW
+from velocity.py.rpc.deadline import bounded
 from velocity.py.runtime.threads import no_op
 from velocity.py.values.clock import commit_time
 
 TIMEOUT_CHECK_INTERVAL = 0.05  # seconds between two checks for expired calls
+LEADER_CHECK_INTERVAL = 0.01  # seconds
 CLOCK_INTERVAL = 0.25  # seconds between two updates of the cluster's time
 
 __getattr__ = partial(moved_object, __name__)
@@ -92,6 +94,7 @@ class Node(NodePeering, NodeAdministration):
             os.path.join(data_dir, directory) for directory in ("journal", "replicated", "eventual")
         ]
         self._log_store = EngineLogStore(self._directories[0], self.name, members, start)
+        self.has_caught_up = self._log_store.created  # a new node has no outdated collection
         try:
             log = RaftLog(self._log_store)
             check_version(log.latest_members()[1].version)
@@ -151,6 +154,20 @@ class Node(NodePeering, NodeAdministration):
         self._consensus.lag.start_behind(self.replica.age(self.now()))
         self._start_threads(self._run_helper)
         self._driver_wakeup.end()
+
+    def catch_up(self, timeout: float) -> None:
+        """Wait for the first read barrier since the start, before a collection is looked up.
+
+        A handle would end at once if its collection was replaced while this node was down. Without
+        a leader the call returns, so that stale reads remain possible. Raises UnavailableError.
+        """
+        deadline = steady_clock() + bounded(timeout) / 2  # the caller needs time too
+        while self.leader is None:
+            is_lost = self._leaderless.is_confirmed or steady_clock() > deadline
+            if is_lost or self.wait_for_stop(LEADER_CHECK_INTERVAL):
+                return
+        if not self.left:
+            self.read_barrier(timeout)
 
     def start_thread(self, name: str, target: Callable[[], None]) -> None:
         """Run a function that returns when the node stops. `close` waits for it."""
