@@ -183,3 +183,15 @@ def test_a_restarted_node_returns_an_old_handle_only_without_a_leader(cluster):
         ):
             client.collection("orders")
     assert is_migrated(late)
+
+
+def test_a_quorum_read_on_a_node_that_lacks_the_migration_does_not_report_a_drop(cluster):
+    """A migration keeps the stamps of the documents, so a majority agrees on them."""
+    with velocity.connect(*map(cluster.addresses.get, ("n1", "n3")), timeout=2) as client:
+        orders = client["orders"]
+        for name in ("n1", "n2"):
+            cluster.stop(name)
+        for name in ("n2", "n3"):
+            restart_patiently(cluster, name)
+        with pytest.raises(velocity.UnavailableError):
+            orders.get("o00007")

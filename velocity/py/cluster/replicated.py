@@ -317,15 +317,15 @@ class ReplicatedBackend(RpcBackend):
     ) -> Any:
         weak = str(kwargs.get("consistency")) in WEAK
         lag = self.node.lag() if weak else 0.0
+        target = None if collection is None else (collection.name, collection._number)
         if weak:
             if self.node.divergence or not (self.node.left or self.node.failure):
                 self.node.check_serving()  # a replica that is only stale can still be read
         else:
             key = None
-            if collection is not None and method.by_id == "one" and args:
-                key = self.node.replica.quorum_read_key(collection.name, args[0])
+            if target is not None and method.by_id == "one" and args:
+                key = self.node.replica.quorum_read_key(*target, args[0])
             self.node.before_read(self._config.timeout, key)
-        target = None if collection is None else (collection.name, collection._number)
         call = WireCall(method, target, list(args), dict(kwargs))
         found = self.node.replica.reading(lambda db: execute(db, call, session or Session()))
         return Stale(lag, found) if lag and session else stale(lag, found)

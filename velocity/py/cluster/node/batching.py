@@ -117,7 +117,7 @@ class RequestBatcher:
         if can_read_locally:
             request.answer_later(*encode_reply(collection.get(id)))
             return True
-        document = self._node.replica.quorum_read_key(name, id)
+        document = self._node.replica.quorum_read_key(name, number, id)
         call = ServedRead(document, request.server, request, self._deadline())
         call.caller, call.read = served.caller, partial(self._read, name, number, id)
         self._node.submit(self._node.reads, call)

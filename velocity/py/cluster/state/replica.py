@@ -79,6 +79,7 @@ from velocity.py.embedded.backend import embedded_backend, engine_of
 from velocity.py.embedded.collection import direct
 from velocity.py.records.enums import Consistency
 from velocity.py.rpc.deadline import bounded
+from velocity.py.rpc.session import handle_of
 from velocity.py.runtime.uninterrupted import uninterrupted
 from velocity.py.values.clock import fixed_time
 from velocity.py.wire.values import decoded
@@ -525,13 +526,13 @@ class Replica:
                     return entry.term, entry.log_index
         return None
 
-    def quorum_read_key(self, name: str, id: Any) -> tuple[str, str] | None:
+    def quorum_read_key(self, name: str, number: int, id: Any) -> tuple[str, str] | None:
         """Return the key for a single-document quorum read, or None if that does not apply."""
 
         def key(db: VelocityDB) -> tuple[str, str] | None:
             try:
-                collection = db.collection(name)
-            except NotFoundError:
+                collection = handle_of(db, name, number)
+            except NotFoundError:  # perhaps not yet, which the stamps of a document do not show
                 return None
             if not isinstance(id, str) or collection.consistency is not Consistency.QUORUM:
                 return None
