@@ -1,5 +1,9 @@
 """Eventual collections converge in the simulation, and injected bugs are detected."""
 
+import itertools
+import sys
+from contextlib import contextmanager
+
 import pytest
 
 from velocity._core.engine import set_fixed_time
@@ -164,3 +168,41 @@ def test_first_writes_of_a_new_collection_need_no_full_scan(pair, monkeypatch):
     monkeypatch.setattr(Merger, "writes", lambda *_: pytest.fail("the feed has them"))
     pair.send(one, [one, two])
     assert two.db.collection("new")["x"].fields == {"n": 1}
+
+
+@contextmanager
+def before_line(function, count, action):
+    """Call `action` after `count` lines of a function have run. The list shows whether it was."""
+    lines, calls, previous = itertools.count(), [], sys.gettrace()
+
+    def trace(frame, event, _):
+        if event == "line" and next(lines) == count:
+            calls.append(action())
+        return trace if frame.f_code is function.__code__ else None
+
+    sys.settrace(trace)
+    try:
+        yield calls
+    finally:
+        sys.settrace(previous)
+
+
+@pytest.mark.parametrize("values", [[None], [None, 2], [2], [2, None]], ids=str)
+def test_writes_at_each_line_of_the_scan_for_unsent_writes(values, request):
+    request.addfinalizer(lambda: set_fixed_time(0))
+
+    def write():
+        for value in values:
+            one.write("x", value)
+
+    for count in itertools.count():
+        pair = Pair()  # whose outboxes have no position, and must scan
+        one, two = pair.nodes
+        one.write("x", 1)
+        with before_line(Merger.writes, count, write) as calls:
+            pair.send(one, pair.nodes)
+        pair.send(one, pair.nodes)
+        assert two.values() == one.values(), count
+        if not calls:
+            break
+    assert count > 5
