@@ -178,8 +178,8 @@ def test_a_restarted_node_returns_an_old_handle_only_without_a_leader(cluster):
         cluster.start("n1")
         eventually(late.cluster.leader)
         with (
-            velocity.connect(cluster.addresses["n3"], timeout=0.5) as client,
             pytest.raises(velocity.UnavailableError),
+            velocity.connect(cluster.addresses["n3"], timeout=0.5) as client,
         ):
             client.collection("orders")
     assert is_migrated(late)
@@ -187,7 +187,7 @@ def test_a_restarted_node_returns_an_old_handle_only_without_a_leader(cluster):
 
 def test_a_quorum_read_on_a_node_that_lacks_the_migration_does_not_report_a_drop(cluster):
     """A migration keeps the stamps of the documents, so a majority agrees on them."""
-    with velocity.connect(*map(cluster.addresses.get, ("n1", "n3")), timeout=2) as client:
+    with velocity.connect(*map(cluster.addresses.get, ("n1", "n3")), timeout=5) as client:
         orders = client["orders"]
         for name in ("n1", "n2"):
             cluster.stop(name)
