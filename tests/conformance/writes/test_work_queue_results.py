@@ -75,6 +75,17 @@ def test_cyclic_and_too_deep_results_are_dropped(db, complete):
     assert queue.get(jobs[2].id).result == "kept"
 
 
+@pytest.mark.needs("unique_indexes")
+@pytest.mark.parametrize("complete", WAYS)
+def test_a_result_that_violates_a_unique_index_is_dropped(db, complete):
+    queue, [first, second] = claimed(db, 0, 1)
+    queue.jobs.create_index("result", unique=True, where={"result": "same"})
+    first.done("same")
+    complete(db, queue, [second], ["same"])
+    assert queue.get(first.id).result == "same"
+    assert_dropped(queue.get(second.id), "UniqueError")
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("complete", WAYS)
 def test_a_job_is_done_also_if_its_result_exceeds_a_call_of_a_cluster(db, complete):

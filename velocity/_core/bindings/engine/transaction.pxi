@@ -351,7 +351,7 @@ cdef class TransactionBase:
                                   job._keep)
             batch.run()
         except BaseException as error:
-            if isinstance(error, (SchemaError, MemoryLimitError, StorageError)):
+            if isinstance(error, (SchemaError, UniqueError, MemoryLimitError, StorageError)):
                 for result in (self._completed or {}).values():
                     if result is not None:  # the inherited commit can drop it
                         self._ended = ""
