@@ -308,6 +308,18 @@ def test_a_join_of_strings_with_native_values(db):
     assert len(db["new"].aggregate([{"$lookup": join}])[0]["matches"]) == 1
 
 
+@pytest.mark.needs("native_types")
+@pytest.mark.parametrize(
+    ("source", "other", "conversion"), [("old", "new", "$toDecimal"), ("new", "old", "$toString")]
+)
+def test_a_join_of_converted_keys(db, source, other, conversion):
+    db["old"].put("b", {"net": "1.50"})
+    db.create_collection("new").put("b", {"net": Decimal("1.50")})
+    join = {"from": other, "localField": "net", "foreignField": "net", "as": "matches"}
+    stages = [{"$match": {"_id": "b"}}, {"$set": {"net": {conversion: "$net"}}}, {"$lookup": join}]
+    assert [each["_id"] for each in db[source].aggregate(stages)[0]["matches"]] == ["b"]
+
+
 @pytest.mark.needs("native_types", "pipeline_outputs")
 def test_an_output_of_its_strings_is_legacy_too(db):
     db["old"].aggregate([{"$out": "output"}])

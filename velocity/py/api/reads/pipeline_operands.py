@@ -19,9 +19,15 @@ _JOINS = {
 
 
 def check_operands(
-    source: Collection, stages: Any, find: Callable[[str], Collection | None]
+    source: Collection,
+    stages: Any,
+    find: Callable[[str], Collection | None],
+    computed: frozenset[str] = frozenset(),
 ) -> None:
-    """Like `Handle._checked`, for a valid pipeline or filter. `find` looks a collection up."""
+    """Like `Handle._checked`, for a valid pipeline or filter. `find` looks a collection up.
+
+    `computed` has the fields that earlier stages may have converted, so a join on them is valid.
+    """
     if isinstance(stages, Mapping):
         source._checked(stages)
         return
@@ -29,17 +35,23 @@ def check_operands(
         [(name, spec)] = stage.items()
         if name == "$facet":
             for each in spec.values():
-                check_operands(source, each, find)
+                check_operands(source, each, find, computed)
         elif name in _JOINS and isinstance(spec, Mapping):
             other, query = _JOINS[name]
             source._checked({**spec, query: None})
             if (joined := find(spec[other]) if other in spec else source) is not None:
                 check_operands(joined, spec.get(query) or (), find)
-                if "localField" in spec:
+                if "localField" in spec and _root(spec["localField"]) not in computed:
                     _check_keys(source, joined, spec["foreignField"])
                     _check_keys(joined, source, spec["localField"])
         else:
             source._checked(spec)
+            if name != "$match" and isinstance(spec, Mapping):
+                computed |= {_root(path) for path in spec if isinstance(spec[path], Mapping)}
+
+
+def _root(path: str) -> str:
+    return path.partition(".")[0]
 
 
 def _check_keys(collection: Collection, other: Collection, path: str) -> None:
