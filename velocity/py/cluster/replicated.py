@@ -150,8 +150,6 @@ class ReplicatedCollection(RpcCollection):
 
     @property
     def _stale(self) -> bool:
-        if not self._node.has_caught_up:  # the router's lookup waits for that
-            return True
         try:
             return self._node.replica.reading(lambda _: self._in_replica()._stale)
         except NotFoundError:

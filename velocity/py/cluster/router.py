@@ -127,7 +127,7 @@ class ConsistencyRouter(EmbeddedBackend):
 
     def collection(self, name: str) -> Collection:
         part = self.part_of(name)
-        if part is self._replicated and not self.node.has_caught_up:
+        if part is self._replicated and self.node.must_catch_up:
             self.node.catch_up(self._config.timeout)
             part = self.part_of(name)
         if part is None:

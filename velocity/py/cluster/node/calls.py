@@ -29,7 +29,6 @@ class NodeCalls(NodeStatus):
 
     # Whether this node is known to have every acknowledged write, so a read needs no barrier.
     can_read_locally: Callable[[], bool]
-    has_caught_up: bool  # whether it has had every acknowledged write at some time since its start
     _task_calls: dict[Any, list[PendingRequest]]  # by queue and event loop
 
     def write(
@@ -61,8 +60,6 @@ class NodeCalls(NodeStatus):
         """
         if not self.can_read_locally():
             self._wait_for_barrier(document, bounded(timeout))
-        if document is None:
-            self.has_caught_up = True
 
     def before_read(self, timeout: float, document: Any = None) -> None:
         """Like `read_barrier`, but wait at most once in a RequestScope."""

@@ -17,6 +17,7 @@ from typing import Any
 from velocity._core.engine import take_unpaid_delay
 from velocity._core.errors import (
     ConfigError,
+    UnavailableError,
     VelocityError,
     database_closed,
 )
@@ -94,7 +95,7 @@ class Node(NodePeering, NodeAdministration):
             os.path.join(data_dir, directory) for directory in ("journal", "replicated", "eventual")
         ]
         self._log_store = EngineLogStore(self._directories[0], self.name, members, start)
-        self.has_caught_up = self._log_store.created  # a new node has no outdated collection
+        self.must_catch_up = not self._log_store.created  # a new node has no outdated collection
         try:
             log = RaftLog(self._log_store)
             check_version(log.latest_members()[1].version)
@@ -156,18 +157,19 @@ class Node(NodePeering, NodeAdministration):
         self._driver_wakeup.end()
 
     def catch_up(self, timeout: float) -> None:
-        """Wait for the first read barrier since the start, before a collection is looked up.
+        """Wait for a read barrier before the first lookup of a collection since a restart.
 
-        A handle would end at once if its collection was replaced while this node was down. Without
-        a leader the call returns, so that stale reads remain possible. Raises UnavailableError.
+        A handle would end at once if its collection was replaced while this node was down. There is
+        only one attempt, and it may fail, so that stale reads remain possible.
         """
         deadline = steady_clock() + bounded(timeout) / 2  # the caller needs time too
-        while self.leader is None:
-            is_lost = self._leaderless.is_confirmed or steady_clock() > deadline
-            if is_lost or self.wait_for_stop(LEADER_CHECK_INTERVAL):
-                return
-        if not self.left:
-            self.read_barrier(timeout)
+        while self.leader is None and not self._leaderless.is_confirmed:
+            if steady_clock() > deadline or self.wait_for_stop(LEADER_CHECK_INTERVAL):
+                break
+        if self.leader is not None:
+            with contextlib.suppress(UnavailableError):
+                self.read_barrier(max(0.0, deadline - steady_clock()))
+        self.must_catch_up = False
 
     def start_thread(self, name: str, target: Callable[[], None]) -> None:
         """Run a function that returns when the node stops. `close` waits for it."""
