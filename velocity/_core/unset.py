@@ -4,30 +4,50 @@ from collections import deque
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import lru_cache
-from typing import Any
+from typing import Any, get_origin
 
+from velocity._core.errors import NOTHING_CHANGED, QueryError
 from velocity._core.foreign import fields_of
 from velocity._core.pydantic_schemas import field_validator
 
 
 def set_names(instance: Any) -> set[str]:
-    """Return `model_fields_set`, and the fields whose default was changed in place."""
+    """Return `model_fields_set`, and the fields whose default was changed in place.
+
+    Raises QueryError for a field that may have been changed.
+    """
     names = set(instance.model_fields_set)
     for name, field in type(instance).model_fields.items():
         if name not in names and _was_changed(instance, name, field):
+            if not _is_constant(field.default_factory):
+                raise QueryError(
+                    f"the field {name!r} of the {type(instance).__name__} was not set, but differs "
+                    "from what its default_factory returns now",
+                    effect=NOTHING_CHANGED,
+                    remedy="Assign the field to write it. To keep the stored value, pass "
+                    "model_dump(exclude_unset=True)",
+                )
             names.add(name)
     return names
 
 
+def _is_constant(factory: Any) -> bool:
+    """Another factory may depend on the time or the user, which looks like a change in place."""
+    kind = get_origin(factory) or factory
+    return kind in (None, list, dict, set, deque, bytearray) or hasattr(kind, "model_fields")
+
+
 def _was_changed(instance: Any, name: str, field: Any) -> bool:
     value = vars(instance).get(name)
-    with suppress(Exception):  # a factory or a validator may raise anything
-        if _is_equal(value, field.default) or field.is_required() or _parts(value) is None:
+    if _is_equal(value, field.default) or field.is_required() or _parts(value) is None:
+        return False
+    try:
+        if _is_equal(value, default := _default(instance, name, field)):
             return False
-        default = _default(instance, name, field)
-        if not _is_equal(value, default):
-            return _differs(value, default, _default(instance, name, field))
-    return False
+        other = _default(instance, name, field)
+    except Exception:  # a factory or a validator may raise anything
+        return False
+    return _differs(value, default, other)
 
 
 def _default(instance: Any, name: str, field: Any) -> Any:

@@ -10,7 +10,7 @@ from uuid import UUID, uuid4
 
 import pytest
 
-from velocity import SchemaError
+from velocity import QueryError, SchemaError
 
 pydantic = pytest.importorskip("pydantic")
 BaseModel, Field = pydantic.BaseModel, pydantic.Field
@@ -30,7 +30,7 @@ class Address(BaseModel):
 class User(BaseModel):
     name: str
     token: UUID = Field(default_factory=uuid4)
-    tags: list[str] = []
+    tags: list[str] = Field(default_factory=list[str])
     meta: dict[str, Any] = {}
     address: Address = Field(default_factory=Address)
     billing: Address = Field(default_factory=lambda: Address(key=uuid4()))
@@ -44,9 +44,11 @@ CHANGES = [
     ("meta", lambda user: user.meta.update(a=1)),
     ("address", lambda user: setattr(user.address, "city", "Paris")),
     ("address", lambda user: user.address.lines.append("1 Main Street")),
+    ("days", lambda user: user.days.clear()),
+]
+UNCERTAIN_CHANGES = [
     ("billing", lambda user: setattr(user.billing, "city", "Paris")),
     ("codes", lambda user: user.codes.add(uuid4())),
-    ("days", lambda user: user.days.clear()),
     ("names", lambda user: user.names.append("Al")),
 ]
 
@@ -61,6 +63,45 @@ def test_an_update_writes_the_defaults_that_were_changed_in_place_and_no_others(
             users.update("a", as_update(user))
             assert dict(users["a"]) == dict(old) | {"name": "Bob", name: getattr(user, name)}
             assert user.model_fields_set == {"name"}
+
+
+def test_a_change_in_the_result_of_a_custom_factory_must_be_assigned(db):
+    users = db.create_collection("c", type=User)
+    for name, change in UNCERTAIN_CHANGES:
+        users.put("a", old := User(name="Ada"))
+        change(user := User(name="Bob"))
+        with pytest.raises(QueryError, match=f"'{name}' of the User was not set"):
+            users.update("a", user)
+        assert users["a"] == old
+        setattr(user, name, getattr(user, name))
+        users.update("a", user)
+        assert dict(users["a"]) == dict(old) | {"name": "Bob", name: getattr(user, name)}
+
+
+def test_a_default_that_depends_on_its_context_never_overwrites_a_field(db):
+    class Audit(BaseModel):
+        owners: list[str] = Field(default_factory=lambda: [current_user])
+
+    class Note(Audit):
+        text: str = ""
+
+    class Nested(BaseModel):
+        text: str = ""
+        audit: Audit = Field(default_factory=Audit)
+
+    notes = db.create_collection("c")
+    for model in Note, Nested:
+        current_user = "ada"
+        notes.put("a", stored := model().model_dump())
+        current_user = "bob"
+        patch = model(text="new")
+        current_user = "system"
+        for handle in notes, db.collection("c", type=model):
+            with pytest.raises(QueryError, match="'owners' of the .* was not set"):
+                handle.update("a", patch)
+        assert notes["a"] == stored
+        handle.update("a", patch, exclude_unset=False)
+        assert notes["a"] == patch.model_dump()
 
 
 def test_a_plain_handle_also_writes_a_change_in_place(db):

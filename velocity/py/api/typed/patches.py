@@ -12,23 +12,26 @@ def patch_fields(
     binding: Binding[Any], patch: Any, fields: dict[str, Any], exclude_unset: bool
 ) -> dict[str, Any]:
     """Return those of the instance's stored `fields` that the update writes."""
-    unset = _unset_names(patch)
+    if not _tracks_fields(patch) or (binding.is_instance(patch) and not exclude_unset):
+        return fields
     if not exclude_unset:
-        is_whole = binding.is_instance(patch)
-        unset = set() if is_whole else {name for name in unset if fields.get(name) is None}
+        unset = _unset_names(patch, patch.model_fields_set)
+        unset = {name for name in unset if fields.get(name) is None}
     else:
-        _reject_nested_patches(binding, patch)
-        if unset:  # they were computed from defaults
+        was_set = set_names(patch)
+        _reject_nested_patches(binding, patch, was_set)
+        if unset := _unset_names(patch, was_set):  # they were computed from defaults
             computed = type(patch).model_computed_fields.items()
             unset |= {codec_of(type(patch)).stored_name(*each) for each in computed}
     return {name: each for name, each in fields.items() if name not in unset}
 
 
-def _reject_nested_patches(binding: Binding[Any], patch: Any) -> None:
+def _reject_nested_patches(binding: Binding[Any], patch: Any, was_set: set[str]) -> None:
     """An update merges one level, so it would write the unset fields of a nested patch."""
-    for name in set_names(patch) if hasattr(patch, "model_fields_set") else ():
+    for name in was_set:
         value, place = getattr(patch, name, None), binding.root.child(name)[1]
-        if place.names and not {*place.classes} & {*type(value).__mro__} and _unset_names(value):
+        is_other = place.names and not {*place.classes} & {*type(value).__mro__}
+        if is_other and _tracks_fields(value) and _unset_names(value, set_names(value)):
             raise QueryError(
                 f"the update would replace all of {name!r}, including the fields that were not "
                 f"set in the {type(value).__name__}",
@@ -38,10 +41,11 @@ def _reject_nested_patches(binding: Binding[Any], patch: Any) -> None:
             )
 
 
-def _unset_names(patch: Any) -> set[str]:
-    """Return the stored names of the fields that a pydantic instance has no own value for."""
-    if not is_pydantic(type(patch)) or not hasattr(patch, "model_fields_set"):
-        return set()
+def _tracks_fields(patch: Any) -> bool:
+    return is_pydantic(type(patch)) and hasattr(patch, "model_fields_set")
+
+
+def _unset_names(patch: Any, was_set: set[str]) -> set[str]:
+    """Return the stored names of the other fields of a pydantic instance."""
     codec = codec_of(type(patch))
-    unset = codec.fields.keys() - set_names(patch)
-    return {codec.stored_name(name, codec.fields[name]) for name in unset}
+    return {codec.stored_name(name, codec.fields[name]) for name in codec.fields.keys() - was_set}
