@@ -304,6 +304,7 @@ def test_the_string_of_a_legacy_date_in_a_union_with_str_reads_as_a_date(db, lib
     assert list(legacy.migrate_types().values()) == expected
 
 
+@pytest.mark.needs("atomic")
 @pytest.mark.parametrize("hint", [Any, list, list[Any]], ids=str)
 def test_a_tuple_without_a_declared_type_is_rejected(db, define, hint):
     model = define(value=hint, pair=tuple[int, int])
