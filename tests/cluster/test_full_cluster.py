@@ -147,7 +147,7 @@ def test_a_full_cluster_serves_all_that_frees_space_also_after_a_restart(start, 
 
 def test_an_index_or_a_migration_that_exceeds_the_free_space_is_refused(start):
     cluster = start()
-    texts = cluster.nodes["n1"].create_collection("texts", consistency="strong")
+    texts = cluster.nodes["n1"]._create_legacy("texts", consistency="strong")
     for first in range(0, 36_000, 1000):
         texts.put_many({f"t{first + n}": {"text": os.urandom(500).hex()} for n in range(1000)})
     fill(load(cluster.nodes["n1"], 0).put_many, counts=[256])
