@@ -146,7 +146,7 @@ def test_native_values_reach_old_collections_only_after_the_last_node(tmp_path):
     with Deployment(tmp_path) as nodes:
         nodes.start(program=OLD)
         subprocess.run(
-            [OLD_PYTHON, "-c", create, nodes.addresses["n1"]], check=True, timeout=DEADLINE
+            [OLD_PYTHON, "-Ic", create, nodes.addresses["n1"]], check=True, timeout=DEADLINE
         )
         for name in "n1", "n2":
             nodes.stop(name)
