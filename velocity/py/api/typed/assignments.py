@@ -12,6 +12,7 @@ from typing import Any, Union, cast
 from velocity._core.errors import NOTHING_CHANGED, SchemaError
 from velocity._core.unset import set_names
 from velocity.py.api.typed.expressions import is_constant
+from velocity.py.api.typed.updates import pushed_items
 from velocity.py.language.arguments import has_operators
 from velocity.py.schema.coercion import REJECTED
 from velocity.py.schema.differences import (
@@ -66,8 +67,7 @@ class _Assignments:
                 continue
             for name, value in changes.items():
                 if operator in ("$push", "$addToSet"):
-                    value = value.get("$each", [value]) if isinstance(value, Mapping) else [value]
-                    value = list(value) if type(value) is tuple else value
+                    value = pushed_items(value)
                 if not is_stage or is_constant(value):
                     path, place = self._root.resolve(str(name))
                     yield from self._of_value(place, value, (*path.split("."),))

@@ -7,6 +7,7 @@ from decimal import Decimal
 from functools import lru_cache, partial
 from typing import Any
 
+from velocity.py.api.typed.updates import pushed_items
 from velocity.py.language.arguments import has_operators
 from velocity.py.schema.field_rules import FieldRule
 from velocity.py.schema.losses import reads_unwanted, unwanted
@@ -47,7 +48,7 @@ def _parts(update: Any, has_excluded: bool) -> Iterator[Any]:
     for operator, changes in update.items():
         for path, value in changes.items() if type(changes) is dict else ():
             if operator in ("$push", "$addToSet"):
-                value = value.get("$each", [value]) if type(value) is dict else [value]
+                value = pushed_items(value)
             if has_excluded or type(value) in (dict, list):
                 for name in reversed(str(path).split(".")):
                     value = {name: value}
@@ -125,7 +126,5 @@ def _is_harmless_change(
     if operator == "$currentDate":
         return operand is True and rule.accepts(datetime.now(UTC))
     if operator == "$addToSet" or (operator == "$push" and rule.kind is list):
-        is_many = isinstance(operand, dict) and "$each" in operand
-        items = operand["$each"] if is_many else [operand]
-        return rule.item is not None and rule.keeps(items, root, path)
+        return rule.item is not None and rule.keeps(pushed_items(operand), root, path)
     return operator in ("$pull", "$pullAll", "$pop") and rule.item is not None

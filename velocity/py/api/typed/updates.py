@@ -122,6 +122,12 @@ def stored_operand(scope: Scope, operator: str, name: str, place: Place, value: 
     return scope.plain(value)
 
 
+def pushed_items(operand: Any) -> Any:
+    """Return the list that `$push` or `$addToSet` adds, or else an invalid `$each`."""
+    items = operand.get("$each", [operand]) if isinstance(operand, Mapping) else [operand]
+    return list(items) if type(items) is tuple else items
+
+
 def _pushed(scope: Scope, element: Place, value: Any) -> Any:
     if not has_operators(value):
         return stored_value(element, value, assigned=True)
